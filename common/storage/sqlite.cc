@@ -11,6 +11,10 @@
 
 namespace dunlin::storage {
 
+static std::string limit_of_values(sqlite3* db) {
+  return "; the limit is " + std::to_string(sqlite3_limit(db, SQLITE_LIMIT_LENGTH, -1)) + " bytes";
+}
+
 Error sqlite_error(sqlite3* db, std::string_view what) {
   const int code = db == nullptr ? SQLITE_NOMEM : sqlite3_extended_errcode(db);
   Errc errc = Errc::io;
@@ -46,6 +50,7 @@ Error sqlite_error(sqlite3* db, std::string_view what) {
   context += db == nullptr ? "out of memory" : sqlite3_errmsg(db);
   if (errc == Errc::io) context += " (SQLite code " + std::to_string(code) + ")";
   if (code == SQLITE_IOERR_SHMSIZE) context += "; the disk seems to be full";
+  if (code == SQLITE_TOOBIG) return {errc, context + limit_of_values(db), kValueTooLarge};
   return {errc, std::move(context)};
 }
 
@@ -71,26 +76,69 @@ Result<void> delete_database(const std::string& path) {
   return {};
 }
 
-Statement& Statement::bind(int index, std::int64_t value) {
-  sqlite3_bind_int64(stmt_.get(), index, value);
-  return *this;
-}
-Statement& Statement::bind(int index, std::string_view text) {
-  sqlite3_bind_text(stmt_.get(), index, text.data(), static_cast<int>(text.size()), SQLITE_STATIC);
-  return *this;
-}
-Statement& Statement::bind(int index, ByteView blob) {
-  // A null pointer would bind NULL instead of an empty blob.
-  sqlite3_bind_blob(stmt_.get(), index,
-                    blob.empty() ? reinterpret_cast<const std::uint8_t*>("") : blob.data(),
-                    static_cast<int>(blob.size()), SQLITE_STATIC);
+Statement& Statement::bind_with(int index, std::size_t bytes, auto call) {
+  // SQLite would refuse the value, and keep the former one.
+  if (sqlite3_stmt_busy(stmt_.get()) != 0) reset();
+  const int code = call(stmt_.get());
+  std::erase_if(refusals_, [index](const Refusal& each) { return each.index == index; });
+  if (code != SQLITE_OK && code != SQLITE_RANGE) refusals_.push_back({index, code, bytes});
   return *this;
 }
 
+Statement& Statement::bind(int index, std::int64_t value) {
+  return bind_with(index, 0, [&](auto* stmt) { return sqlite3_bind_int64(stmt, index, value); });
+}
+Statement& Statement::bind_real(int index, double value) {
+  return bind_with(index, 0, [&](auto* stmt) { return sqlite3_bind_double(stmt, index, value); });
+}
+Statement& Statement::bind_null(int index) {
+  return bind_with(index, 0, [&](auto* stmt) { return sqlite3_bind_null(stmt, index); });
+}
+Statement& Statement::bind(int index, std::string_view text) {
+  return bind_with(index, text.size(), [&](auto* stmt) {
+    return sqlite3_bind_text64(stmt, index, text.data(), text.size(), SQLITE_STATIC, SQLITE_UTF8);
+  });
+}
+Statement& Statement::bind_copy(int index, std::string_view text) {
+  return bind_with(index, text.size(), [&](auto* stmt) {
+    return sqlite3_bind_text64(stmt, index, text.empty() ? "" : text.data(), text.size(),
+                               SQLITE_TRANSIENT, SQLITE_UTF8);
+  });
+}
+Statement& Statement::bind(int index, ByteView blob) {
+  // A null pointer would bind NULL instead of an empty blob.
+  return bind_with(index, blob.size(), [&](auto* stmt) {
+    return sqlite3_bind_blob64(stmt, index, blob.empty() ? "" : as_text(blob).data(), blob.size(),
+                               SQLITE_STATIC);
+  });
+}
+
+// SQLite may need memory to hand out a text or a zeroblob(), and returns null if it gets none.
+bool Statement::loads_row() {
+  sqlite3_stmt* const stmt = stmt_.get();
+  for (int i = 0, count = sqlite3_column_count(stmt); i < count; ++i) {
+    const int type = sqlite3_column_type(stmt, i);
+    if (type == SQLITE_TEXT && sqlite3_column_text(stmt, i) == nullptr) return false;
+    if (type == SQLITE_BLOB && sqlite3_column_bytes(stmt, i) > 0 &&
+        sqlite3_column_blob(stmt, i) == nullptr)
+      return false;
+  }
+  return true;
+}
+
 Result<bool> Statement::step() {
+  if (!refusals_.empty()) {
+    const Refusal& refusal = refusals_.front();
+    if (refusal.code == SQLITE_TOOBIG)
+      return Error{Errc::too_large,
+                   "a value has " + std::to_string(refusal.bytes) + " bytes" +
+                       limit_of_values(sqlite3_db_handle(stmt_.get())),
+                   kValueTooLarge};
+    return {Errc::io, std::string("cannot bind a value: ") + sqlite3_errstr(refusal.code)};
+  }
   HeapWatch::await_heap();
   const int code = sqlite3_step(stmt_.get());
-  if (code == SQLITE_ROW) return true;
+  if (code == SQLITE_ROW && loads_row()) return true;
   if (code == SQLITE_DONE) {
     reset();
     return false;
@@ -112,12 +160,13 @@ void Statement::reset() {
 
 std::string_view Statement::text(int column) const {
   const auto* data = reinterpret_cast<const char*>(sqlite3_column_text(stmt_.get(), column));
-  return {data == nullptr ? "" : data,
-          static_cast<std::size_t>(sqlite3_column_bytes(stmt_.get(), column))};
+  if (data == nullptr) return "";
+  return {data, static_cast<std::size_t>(sqlite3_column_bytes(stmt_.get(), column))};
 }
 
 ByteView Statement::blob(int column) const {
   const auto* data = static_cast<const std::uint8_t*>(sqlite3_column_blob(stmt_.get(), column));
+  if (data == nullptr) return {};
   return {data, static_cast<std::size_t>(sqlite3_column_bytes(stmt_.get(), column))};
 }
 

@@ -7,6 +7,7 @@
 #include <shared_mutex>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/core/log/log_id.h"
 #include "dunlin/bytes.h"
@@ -18,6 +19,8 @@ namespace dunlin::storage {
 // backpressure, TOOBIG too_large, errors in SQL invalid_argument, most others io. `what` names
 // the failed action.
 Error sqlite_error(sqlite3* db, std::string_view what);
+// The reason of `too_large` for a text, blob or row above the connection's limit.
+inline constexpr const char* kValueTooLarge = "value_too_large";
 
 // These two functions use SQLite's VFS layer, so they also work on the simulator's disks.
 bool database_exists(const std::string& path);          // returns false for an empty file
@@ -34,10 +37,16 @@ class Statement {
   Statement() = default;
   bool prepared() const { return stmt_ != nullptr; }
 
+  // If SQLite refuses a value, step() fails until that parameter has another one. So no statement
+  // runs with NULL in its place. Binding resets a running statement. A value for a parameter that
+  // the statement lacks is ignored.
   Statement& bind(int index, std::int64_t value);
+  Statement& bind_real(int index, double value);
+  Statement& bind_null(int index);
   // SQLite does not copy `text` or `blob`, so keep them alive until the statement has finished.
   Statement& bind(int index, std::string_view text);
   Statement& bind(int index, ByteView blob);
+  Statement& bind_copy(int index, std::string_view text);
 
   // Binds the parameters ?1, ?2 and so on. A value is an integer, a text, bytes, or a LogId, which
   // fills three parameters: node, epoch and track. Unsigned integers keep their bits.
@@ -49,7 +58,7 @@ class Statement {
   }
 
   // Moves to the next row; returns false after the last one. After false or an error the statement
-  // is reset.
+  // is reset. The texts and blobs of the row are in memory then, so reading them cannot fail.
   Result<bool> step();
   // Runs a statement that returns no rows.
   Result<void> run();
@@ -80,6 +89,13 @@ class Statement {
       bind(index++, ByteView(value));
     }
   }
+  Statement& bind_with(int index, std::size_t bytes, auto call);
+  bool loads_row();
+  struct Refusal {
+    int index, code;
+    std::size_t bytes;
+  };
+  std::vector<Refusal> refusals_;
   struct Cache;
   struct Finalize {
     void operator()(sqlite3_stmt* stmt) const;

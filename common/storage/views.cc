@@ -8,7 +8,7 @@ Result<std::map<std::string, std::string>> create_views(Sandbox& db, const std::
   std::map<std::string, std::string> views;
   // The node may still be creating the file.
   if (sqlite3_table_column_metadata(db.raw(), schema.c_str(), "dunlin_views", nullptr, nullptr,
-                                    nullptr, nullptr, nullptr, nullptr) != SQLITE_OK)
+                                    nullptr, nullptr, nullptr, nullptr) == SQLITE_ERROR)
     return views;
   DUNLIN_ASSIGN(Statement select, db.prepare("SELECT name, text FROM " + schema + ".dunlin_views"));
   DUNLIN_FOR_EACH_ROW(select) {

@@ -67,7 +67,7 @@ Result<Value> Evaluator::compute(const Expression& expression, const std::vector
   int index = 0;
   for (const Expression::Operand& operand : expression.operands) {
     const std::size_t place = operand.place.value_or(0);
-    bind_value(statement.raw(), ++index,
+    bind_value(statement, ++index,
                !operand.place       ? operand.fallback
                : place < key.size() ? key[place]
                                     : values[place - key.size()]);

@@ -181,7 +181,7 @@ Result<void> LocalChange::check_foreign_keys() {
         DUNLIN_ASSIGN(select, store_.db().prepare(query));
       }
       for (std::size_t i = 0; i < row.key.size(); ++i)
-        bind_value(select.raw(), static_cast<int>(i + 1), row.key[i]);
+        bind_value(select, static_cast<int>(i + 1), row.key[i]);
       DUNLIN_ASSIGN(const bool found, select.step());
       if (found) return orphan_error();
       select.reset();

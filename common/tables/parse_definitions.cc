@@ -234,8 +234,9 @@ class TableReader {
         return cannot_merge(name + ": generated columns are not supported; compute them in a view");
       DUNLIN_ASSIGN(const Declared declared, read_type(std::string(select.text(1))));
       const char* collation = "binary";
-      sqlite3_table_column_metadata(db_.raw(), "main", name_.c_str(), name.c_str(), nullptr,
-                                    &collation, nullptr, nullptr, nullptr);
+      if (sqlite3_table_column_metadata(db_.raw(), "main", name_.c_str(), name.c_str(), nullptr,
+                                        &collation, nullptr, nullptr, nullptr) != SQLITE_OK)
+        return storage::sqlite_error(db_.raw(), "cannot read the column " + name);
       Column column{{.name = name, .type = declared.type, .rule = declared.rule},
                     select.integer(4) > 0,
                     select.integer(2) != 0,

@@ -23,9 +23,17 @@ Recorder::~Recorder() {
   sqlite3_preupdate_hook(db_, nullptr, nullptr);
 }
 
-Value Recorder::read(ReadColumn get, std::size_t column, Type type) const {
+Result<void> Recorder::check() const {
+  if (failure_ == SQLITE_OK) return {};
+  return {(failure_ & 0xff) == SQLITE_CORRUPT ? Errc::corrupt : Errc::io,
+          std::string("cannot read a changed row: ") + sqlite3_errstr(failure_)};
+}
+
+Value Recorder::read(ReadColumn get, std::size_t column, Type type) {
   sqlite3_value* found = nullptr;
-  if (get(db_, static_cast<int>(column), &found) != SQLITE_OK || found == nullptr) return {};
+  const int code = get(db_, static_cast<int>(column), &found);
+  if (code != SQLITE_OK) failure_ = code;
+  if (code != SQLITE_OK || found == nullptr) return {};
   Value value = read_value(found);
   // SQLite stores a whole number in a REAL column as an integer.
   return type == Type::real ? as_real(value) : std::move(value);
@@ -54,7 +62,7 @@ Recorder::Row& Recorder::touch(Table& table, ReadColumn get, bool existed) {
 }
 
 // Remembers the best value of each MAX and MIN column, which a later statement must not undo.
-void Recorder::note_extremes(Row& row) const {
+void Recorder::note_extremes(Row& row) {
   for (std::size_t i = 0; i < row.table->shown; ++i) {
     const ColumnDefinition& column = row.table->columns[i].definition;
     if (!row.named[i] || (column.rule != Rule::max && column.rule != Rule::min)) continue;

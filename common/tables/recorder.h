@@ -44,6 +44,8 @@ class Recorder {
   void begin_statement(const Assignments& assignments) { statement_ = &assignments; }
   const Assignments& statement() const { return *statement_; }
 
+  // Returns an error if SQLite has failed to report a value, so that rows() is wrong.
+  Result<void> check() const;
   Rows& rows() { return rows_; }
   std::size_t bytes() const { return bytes_; }  // the approximate memory that rows() takes
   // Returns the key of the last inserted row; nothing unless it is an INTEGER PRIMARY KEY.
@@ -52,8 +54,8 @@ class Recorder {
  private:
   using ReadColumn = int (*)(sqlite3*, int, sqlite3_value**);
   void on_change(int action, const char* name);
-  void note_extremes(Row& row) const;
-  Value read(ReadColumn get, std::size_t column, Type type) const;
+  void note_extremes(Row& row);
+  Value read(ReadColumn get, std::size_t column, Type type);
   // Returns the record of the row whose key `get` reads. `existed` matters only for a new record.
   Row& touch(Table& table, ReadColumn get, bool existed);
 
@@ -61,6 +63,7 @@ class Recorder {
   Schema& schema_;
   const Assignments* statement_ = nullptr;
   Rows rows_;
+  int failure_ = SQLITE_OK;
   std::size_t bytes_ = 0;
   std::optional<std::int64_t> last_id_;
 };

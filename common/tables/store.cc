@@ -265,7 +265,7 @@ Result<std::vector<Value>> Store::read_values(Table& table, const std::vector<Va
                                             table.name + "\" WHERE " + table.key_condition()));
   }
   for (std::size_t i = 0; i < key.size(); ++i) {
-    bind_value(table.select.raw(), static_cast<int>(i + 1), key[i]);
+    bind_value(table.select, static_cast<int>(i + 1), key[i]);
   }
   DUNLIN_ASSIGN(const bool found, table.select.step());
   std::vector<Value> values;
@@ -314,9 +314,9 @@ Result<void> Store::write_values(Table& table, const std::vector<Value>& key,
                                          (update.empty() ? "NOTHING" : update)));
   }
   int index = 0;
-  for (const Value& value : key) bind_value(statement.raw(), ++index, value);
+  for (const Value& value : key) bind_value(statement, ++index, value);
   for (std::size_t i = 0; state.exists() && i < table.shown; ++i)
-    bind_value(statement.raw(), ++index, values[i]);
+    bind_value(statement, ++index, values[i]);
   for (std::size_t i = table.shown; i < table.columns.size(); ++i) {
     DUNLIN_TRY(write_hidden(table, encode_key(key), i,
                             state.exists() ? values[i] : table.columns[i].definition.fallback));
@@ -331,7 +331,7 @@ Result<void> Store::write_hidden(const Table& table, ByteView key, std::size_t c
                 db_.cached(erases ? "DELETE FROM dunlin_hidden WHERE \"table\" = ?1 AND key = ?2"
                                     " AND \"column\" = ?3"
                                   : "REPLACE INTO dunlin_hidden VALUES(?1, ?2, ?3, ?4)"));
-  if (!erases) bind_value(write.raw(), 4, value);
+  if (!erases) bind_value(write, 4, value);
   return write.run(table.number, key, table.columns[column].number);
 }
 
@@ -352,7 +352,7 @@ Result<std::vector<std::vector<Value>>> Store::twins(Table& table, std::size_t u
                                       table.name + "\" other ON " + same + " LIMIT " + kTwinsMax));
   }
   for (std::size_t i = 0; i < key.size(); ++i) {
-    bind_value(select.raw(), static_cast<int>(i + 1), key[i]);
+    bind_value(select, static_cast<int>(i + 1), key[i]);
   }
   std::vector<std::vector<Value>> twins;
   DUNLIN_FOR_EACH_ROW(select) {
@@ -383,9 +383,9 @@ Result<void> Store::add_conflict(const Conflict& conflict) {
   const Value kept = shortened(conflict.kept, kConflictValueBytesMax);
   Statement& insert = insert_conflict_;
   insert.with(conflict.table, conflict.row, conflict.column);
-  bind_value(insert.raw(), 4, lost);
+  bind_value(insert, 4, lost);
   insert.bind(5, std::string_view(lost_node)).bind(6, plain_time(conflict.lost_stamp.time));
-  bind_value(insert.raw(), 7, kept);
+  bind_value(insert, 7, kept);
   insert.bind(8, std::string_view(kept_node)).bind(9, plain_time(conflict.kept_stamp.time));
   DUNLIN_TRY(insert.run());
   const std::int64_t newest = sqlite3_last_insert_rowid(db_.raw());

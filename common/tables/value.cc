@@ -2,7 +2,6 @@
 
 #include <bit>
 #include <limits>
-#include <memory>
 
 #include "common/base/text.h"
 
@@ -63,13 +62,14 @@ std::string to_text(const Value& value) {
 
 std::string literal_of(const Value& value) {
   if (value.kind == Value::Kind::blob) return "X'" + to_hex(as_bytes(value.bytes)) + "'";
-  const std::unique_ptr<char, void (*)(void*)> text(
-      value.kind == Value::Kind::text ? sqlite3_mprintf("%Q", value.bytes.c_str())
-                                      : sqlite3_mprintf("%s", to_text(value).c_str()),
-      sqlite3_free);
-  if (value.kind != Value::Kind::real) return text ? text.get() : "NULL";
+  if (value.kind == Value::Kind::text) {
+    std::string quoted = "'";
+    for (const char c : std::string_view(value.bytes.c_str())) quoted.append(c == '\'' ? 2 : 1, c);
+    return quoted + "'";
+  }
+  std::string text = to_text(value);
   const double real = std::bit_cast<double>(value.number);
-  if (text && number_from<double>(text.get()) == real) return text.get();
+  if (value.kind != Value::Kind::real || number_from<double>(text) == real) return text;
   char exact[40];
   return sqlite3_snprintf(sizeof exact, exact, "%!.20e", real);
 }
@@ -152,23 +152,22 @@ void set_result(sqlite3_context* context, const SqlValue& value) {
                           SQLITE_TRANSIENT);
 }
 
-void bind_value(sqlite3_stmt* statement, int index, const Value& value) {
-  const int size = static_cast<int>(value.bytes.size());
+void bind_value(storage::Statement& statement, int index, const Value& value) {
   switch (value.kind) {
     case Value::Kind::null:
-      sqlite3_bind_null(statement, index);
+      statement.bind_null(index);
       break;
     case Value::Kind::integer:
-      sqlite3_bind_int64(statement, index, value.number);
+      statement.bind(index, value.number);
       break;
     case Value::Kind::real:
-      sqlite3_bind_double(statement, index, std::bit_cast<double>(value.number));
+      statement.bind_real(index, std::bit_cast<double>(value.number));
       break;
     case Value::Kind::text:
-      sqlite3_bind_text(statement, index, value.bytes.data(), size, SQLITE_STATIC);
+      statement.bind(index, std::string_view(value.bytes));
       break;
     case Value::Kind::blob:
-      sqlite3_bind_blob(statement, index, value.bytes.data(), size, SQLITE_STATIC);
+      statement.bind(index, as_bytes(value.bytes));
       break;
   }
 }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/core/codec/cbor.h"
+#include "common/storage/sqlite.h"
 #include "dunlin/sql.h"
 
 namespace dunlin::tables {
@@ -56,7 +57,7 @@ SqlValue to_sql_value(Value value);
 // statement runs.
 Value read_value(sqlite3_value* value);
 void set_result(sqlite3_context* context, const SqlValue& value);
-void bind_value(sqlite3_stmt* statement, int index, const Value& value);
+void bind_value(storage::Statement& statement, int index, const Value& value);
 
 void encode_value(CborWriter& writer, const Value& value);
 // Decodes a value. Rejects floating-point values that encode_value() never produces.

@@ -17,9 +17,12 @@ constexpr std::size_t kStatementsMax = 100;  // maximum number of prepared state
 
 constexpr std::size_t kReturnedBytesMax = 96 << 10;
 
-// Translates an SQLite constraint violation into `exists` or `invalid_argument`.
-Error as_constraint_error(sqlite3* db, const Error& error) {
+// Translates an SQLite constraint violation into `exists` or `invalid_argument`, and names the
+// limit that a large value has met.
+Error as_error_of_write(sqlite3* db, const Error& error) {
   const int code = sqlite3_extended_errcode(db);
+  if (error.code == Errc::too_large && error.reason == storage::kValueTooLarge)
+    return {Errc::too_large, "a value takes more than 1 MiB, and a write has at most 47 KiB"};
   if ((code & 0xff) != SQLITE_CONSTRAINT) return error;
   if (code == SQLITE_CONSTRAINT_PRIMARYKEY || code == SQLITE_CONSTRAINT_UNIQUE)
     return {Errc::exists, sqlite3_errmsg(db), kDuplicateKey};
@@ -171,7 +174,7 @@ Result<bool> Tables::has_row(const Sql& query) {
   const auto find = [&]() -> Result<bool> {
     DUNLIN_ASSIGN(storage::Statement select, store_->db().compile(query.text));
     for (std::size_t i = 0; i < query.values.size(); ++i)
-      bind_value(select.raw(), static_cast<int>(i + 1), query.values[i]);
+      bind_value(select, static_cast<int>(i + 1), query.values[i]);
     return select.step();
   };
   guard_.resume();
@@ -202,7 +205,7 @@ Result<void> Tables::run_as_user(const Sql& sql) {
   if (done.ok() && scope_ == Scope::rows) done = check_end(sql);
   if (done.ok()) return {};
   DUNLIN_TRY(storage::HeapWatch::outcome());
-  return guard_.explain(as_constraint_error(store_->db().raw(), done.error()));
+  return guard_.explain(as_error_of_write(store_->db().raw(), done.error()));
 }
 
 Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
@@ -359,7 +362,7 @@ Result<void> Tables::run(const Sql& sql) {
     running_.parameters = std::max(running_.parameters, parameters);
     if (running_.parameters > sql.values.size()) break;
     for (std::size_t i = 0; i < parameters; ++i) {
-      bind_value(raw, static_cast<int>(i + 1), sql.values[i]);
+      bind_value(prepared.statement, static_cast<int>(i + 1), sql.values[i]);
     }
     DUNLIN_TRY(run(prepared));
     rest = without_blanks(rest.substr(once ? length : std::strlen(sqlite3_sql(raw))));
@@ -464,6 +467,7 @@ Result<void> Tables::run(Prepared& prepared) {
     }
   }
   prepared.statement.reset();
+  DUNLIN_TRY(running_.recorder->check());
   if (sqlite3_stmt_readonly(raw) == 0) {
     running_.changes = sqlite3_changes64(sqlite3_db_handle(raw));
     running_.changed_rows += static_cast<std::size_t>(*running_.changes);

@@ -121,11 +121,9 @@ Result<bool> update_rows(storage::Connection& db, TableCopy copy, const std::set
   DUNLIN_ASSIGN(auto select, db.prepare(sql));
   std::size_t bytes = 0;
   for (const SqlValues& key : keys) {
-    sqlite3_reset(select.raw());
     for (int at = 1; const SqlValue& value : key) {
       if (const auto* integer = std::get_if<std::int64_t>(&value)) select.bind(at, *integer);
-      if (const auto* real = std::get_if<double>(&value))
-        sqlite3_bind_double(select.raw(), at, *real);
+      if (const auto* real = std::get_if<double>(&value)) select.bind_real(at, *real);
       if (const auto* text = std::get_if<std::string>(&value))
         select.bind(at, std::string_view(*text));
       if (const auto* blob = std::get_if<Bytes>(&value)) select.bind(at, ByteView(*blob));

@@ -80,6 +80,7 @@ bool equal_text(std::optional<std::string>& wanted, sqlite3_value* value) {
   if (sqlite3_value_type(value) == SQLITE_NULL) return false;
   if (sqlite3_value_type(value) != SQLITE_TEXT) return true;
   const auto* data = reinterpret_cast<const char*>(sqlite3_value_text(value));
+  if (data == nullptr) return false;  // SQLite lacks memory, and fails the statement
   std::string text(data, static_cast<std::size_t>(sqlite3_value_bytes(value)));
   if (wanted && *wanted != text) return false;
   wanted = std::move(text);

@@ -90,14 +90,12 @@ std::optional<std::set<double>> turning_points(std::string_view sql, const std::
 }
 
 struct BindCell {
-  sqlite3_stmt* stmt;
+  storage::Statement& statement;
   int index;
-  void operator()(std::int64_t value) const { sqlite3_bind_int64(stmt, index, value); }
-  void operator()(double value) const { sqlite3_bind_double(stmt, index, value); }
-  void operator()(const std::string& value) const {
-    sqlite3_bind_text64(stmt, index, value.data(), value.size(), SQLITE_TRANSIENT, SQLITE_UTF8);
-  }
-  void operator()(const auto&) const { sqlite3_bind_null(stmt, index); }
+  void operator()(std::int64_t value) const { statement.bind(index, value); }
+  void operator()(double value) const { statement.bind_real(index, value); }
+  void operator()(const std::string& value) const { statement.bind_copy(index, value); }
+  void operator()(const auto&) const { statement.bind_null(index); }
 };
 
 Result<Value> assigned_value(storage::Statement& row, int column) {
@@ -163,7 +161,7 @@ Result<bool> CorrectionSql::Compiled::step(storage::Statement& statement, const 
   owner_->checks_ = 0;
   statement.reset();
   for (std::size_t i = 0; i < correction_->columns.size(); ++i)
-    std::visit(BindCell{statement.raw(), static_cast<int>(i) + 1}, row(i));
+    std::visit(BindCell{statement, static_cast<int>(i) + 1}, row(i));
   const Result<bool> found = statement.step();
   return found.ok() ? found : owner_->db_.blame(found.error());
 }

@@ -26,6 +26,39 @@ TEST(Sqlite, RunRefusesASecondStatementAndRunsNeither) {
   EXPECT_EQ(db.query_integer("SELECT count(*) FROM t").value(), 1);
 }
 
+TEST(Sqlite, AStatementDoesNotRunWhileItLacksARefusedValue) {
+  const test::TempDir folder;
+  Connection db = create_with_wal(folder.file("db"));
+  sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, 100);
+  Statement insert = db.prepare("INSERT INTO t VALUES(ifnull(?1, ?2))").value();
+  const std::string large(101, 'x');
+  EXPECT_EQ(insert.run(large, 1).error().message(),
+            "too_large: a value has 101 bytes; the limit is 100 bytes");
+  EXPECT_FALSE(insert.bind(2, std::int64_t{2}).run().ok());
+  EXPECT_FALSE(insert.run(as_bytes(large), 1).ok());
+  EXPECT_TRUE(insert.run("small", 1).ok());
+  EXPECT_EQ(db.query_text("SELECT group_concat(x) FROM t").value(), "small");
+}
+
+TEST(Sqlite, BindingToARunningStatementBeginsItAgain) {
+  Connection db = Connection::open(":memory:", SQLITE_OPEN_READWRITE).value();
+  Statement select = db.prepare("SELECT ?1 UNION ALL SELECT ?1").value();
+  ASSERT_TRUE(select.with(1).step().value());
+  ASSERT_TRUE(select.with(2).step().value());
+  EXPECT_EQ(select.integer(0), 2);
+}
+
+TEST(Sqlite, ARowFailsIfItsBlobFindsNoMemory) {
+  Connection db = Connection::open(":memory:", SQLITE_OPEN_READWRITE).value();
+  Statement select = db.prepare("SELECT zeroblob(?1)").value();
+  const std::int64_t soft = sqlite3_soft_heap_limit64(-1);
+  const std::int64_t hard = sqlite3_hard_heap_limit64(sqlite3_memory_used() + (1 << 20));
+  const Result<bool> row = select.with(8 << 20).step();
+  sqlite3_hard_heap_limit64(hard);
+  sqlite3_soft_heap_limit64(soft);
+  EXPECT_FALSE(row.ok());
+}
+
 // If the writer loses its lock on the -shm file, another process truncates that file, and the
 // writer gets SIGBUS.
 TEST(Sqlite, AReaderOfADeletedDatabaseLeavesTheLockOfTheNewOne) {

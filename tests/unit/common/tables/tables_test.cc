@@ -357,7 +357,7 @@ TEST_F(TablesTest, RefusedWritesLeaveNothingBehind) {
        " INSERT INTO stock(item) SELECT i FROM n",
        "changes too many rows"},
       {"INSERT INTO stock(item, place) VALUES('x', hex(zeroblob(24064)))", "more than 47 KiB"},
-      {"INSERT INTO stock(item) SELECT 'x' WHERE length(zeroblob(40000000)) > 0", "too big"},
+      {"INSERT INTO stock(item) SELECT 'x' WHERE length(zeroblob(40000000)) > 0", "1 MiB"},
       {"INSERT INTO stock(item) SELECT 'x' WHERE 'a' LIKE hex(zeroblob(100))", "too complex"},
   };
   for (const auto& [sql, expected] : refusals) {
