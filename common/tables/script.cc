@@ -136,7 +136,7 @@ class Tables::Script {
           DUNLIN_TRY(check_rounded(statement));
           // A fill has only SQLite's functions, so an UPDATE with conversions is an ordinary one.
           DUNLIN_ASSIGN(const auto times,
-                        convert_times(store_, std::string(statement), sql_.values));
+                        convert_times(store_, std::string(statement), parameters_of(sql_)));
           if (!times.statement.empty()) made.clear();
         }
       }
@@ -247,6 +247,11 @@ class Tables::Script {
       time = std::min(time, kGatewayStamps - 1);
       DUNLIN_TRY(store_.define(definition, time, tables_.self_));
       change_.definitions.push_back({definition, time});
+      // Each definition costs more than the one before, so stop as soon as they cannot fit.
+      CborWriter writer(encoded_);
+      encode_definition(writer, definition);
+      if (encoded_.size() > kEntryOpsBytesMax)
+        return {Errc::too_large, "the definitions take more than 47 KiB; split the script"};
     }
     DUNLIN_ASSIGN(const Store::Settled settled, store_.settle());
     if (settled.freed) tables_.dropped_ = true;
@@ -422,6 +427,7 @@ class Tables::Script {
   Schema& schema_;
   const Sql& sql_;
   Change change_;
+  Bytes encoded_;                       // the definitions of `change_`
   std::set<std::string> former_names_;  // of the tables and views before the script
   std::string pending_;           // the statements that change rows, since the last definition
   std::set<DefinitionId> fresh_;  // the added columns that no statement has written yet

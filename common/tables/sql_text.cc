@@ -10,16 +10,16 @@ using storage::words_of;
 std::vector<std::string_view> split_statements(std::string_view sql) {
   std::vector<std::string_view> statements;
   std::optional<std::size_t> begin;
-  for (const Word& word : words_of(sql)) {
-    if (!word.quoted && word.text == ";") {
+  for (auto word = storage::next_word(sql); word; word = storage::next_word(sql, *word)) {
+    if (!word->quoted && word->text == ";") {
       begin.reset();
       continue;
     }
     if (!begin) {
-      begin = word.begin;
+      begin = word->begin;
       statements.emplace_back();
     }
-    statements.back() = sql.substr(*begin, word.end - *begin);
+    statements.back() = sql.substr(*begin, word->end - *begin);
   }
   return statements;
 }
@@ -51,8 +51,9 @@ Conditional split_condition(std::string_view statement) {
 }
 
 std::optional<std::string> consensus_command(std::string_view sql) {
+  const std::optional<Word> verb = storage::next_word(sql);
+  if (!verb || verb->quoted || verb->text != "consensus") return std::nullopt;
   const std::vector<Word> words = words_of(sql);
-  if (!is(words, 0, "consensus")) return std::nullopt;
   std::string command;
   for (std::size_t i = 1; i < words.size(); ++i) command += (i == 1 ? "" : " ") + words[i].text;
   return command;

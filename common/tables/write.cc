@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <cstring>
 
 #include "common/base/text.h"
 #include "common/base/utf8.h"
@@ -310,33 +309,33 @@ Result<void> Tables::run(const Sql& sql) {
   const bool spells_times = std::ranges::any_of(sql.values, [](const Value& each) {
     return each.kind == Value::Kind::text && query::spells_time(each.bytes);
   });
+  std::optional<SqlValues> given;
   for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {
-    auto known = spells_times ? statements_.end() : statements_.find(rest);
+    // Most writes are one known statement, whose end needs no search.
+    const std::string_view first = statements_.contains(rest) ? rest : first_statement(rest);
+    if (first.empty()) break;  // only an SQL comment was left
+    const auto length = static_cast<std::size_t>(first.data() - rest.data()) + first.size();
+    rest = without_blanks(rest.substr(length));
+    auto known = spells_times ? statements_.end() : statements_.find(first);
     std::optional<Prepared> once;  // a statement that is not cached
-    std::size_t length = 0;
     if (known == statements_.end()) {
-      const std::string_view first = first_statement(rest);
-      if (first.empty()) break;  // only an SQL comment was left
-      length = static_cast<std::size_t>(first.data() - rest.data()) + first.size();
       DUNLIN_ASSIGN(const bool handled, control(first));
-      if (handled) {
-        rest = without_blanks(rest.substr(length));
-        continue;
-      }
+      if (handled) continue;
       if (statements_.size() >= kStatementsMax) statements_.clear();
+      if (!given) given = parameters_of(sql);
       (void)guard_.take_updated();  // SQLite may have prepared an earlier statement again
-      const std::string written(rest.substr(0, length));
+      const std::string written(first);
       std::string text = query::without_interval_keywords(written);
       Result<storage::Statement> statement = db.compile(text);
       const bool reads = !statement.ok() && needs_readings(db);
       if (!statement.ok() && !reads) return statement.error();
-      DUNLIN_ASSIGN(query::RewrittenSql times, convert_times(*store_, text, sql.values));
+      DUNLIN_ASSIGN(query::RewrittenSql times, convert_times(*store_, text, *given));
       if (!times.statement.empty()) text = times.statement;
       if (reads) {
         DUNLIN_ASSIGN(text, with_readings(first_statement(text), sql));
         // The queries of readings have taken their views with them.
         if (!times.views.empty()) {
-          DUNLIN_ASSIGN(times, convert_times(*store_, text, sql.values));
+          DUNLIN_ASSIGN(times, convert_times(*store_, text, *given));
         }
       }
       if (!times.views.empty()) {
@@ -354,7 +353,7 @@ Result<void> Tables::run(const Sql& sql) {
           (times.has_times && !sql.values.empty()))
         once = std::move(prepared);
       else
-        known = statements_.emplace(rest, std::move(prepared)).first;
+        known = statements_.emplace(first, std::move(prepared)).first;
     }
     Prepared& prepared = once ? *once : known->second;
     sqlite3_stmt* raw = prepared.statement.raw();
@@ -365,7 +364,6 @@ Result<void> Tables::run(const Sql& sql) {
       bind_value(prepared.statement, static_cast<int>(i + 1), sql.values[i]);
     }
     DUNLIN_TRY(run(prepared));
-    rest = without_blanks(rest.substr(once ? length : std::strlen(sqlite3_sql(raw))));
   }
   return {};
 }

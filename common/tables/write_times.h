@@ -6,12 +6,16 @@
 
 namespace dunlin::tables {
 
+inline SqlValues parameters_of(const Sql& sql) {
+  SqlValues parameters;
+  for (const Value& each : sql.values) parameters.push_back(to_sql_value(each));
+  return parameters;
+}
+
 // Gives one statement of a write the conversions of times that a query would get. Only this node
 // runs the result, because other nodes get the changed rows. See query::rewrite_times().
 inline Result<query::RewrittenSql> convert_times(Store& store, const std::string& statement,
-                                                 const std::vector<Value>& values) {
-  SqlValues parameters;
-  for (const Value& each : values) parameters.push_back(to_sql_value(each));
+                                                 const SqlValues& parameters) {
   return query::rewrite_times_of_write(statement, parameters, store.db().raw(),
                                        [&store](const std::string& name) {
                                          const View* const view = store.schema().find_view(name);
