@@ -23,6 +23,14 @@ constexpr const char* kDeleteLeftMembers =
     "DELETE FROM documents WHERE collection = ?1 AND id = ?2"
     " AND member NOT IN (SELECT value ->> 0 FROM json_each(?3)) AND NOT EXISTS"
     " (SELECT 1 FROM documents WHERE collection = ?1 AND id = ?2 AND member = '');";
+constexpr const char* kDeleteSomeMembers =
+    "DELETE FROM documents WHERE collection = ?1 AND id = ?2 AND member IN"
+    " (SELECT member FROM documents WHERE collection = ?1 AND id = ?2"
+    " AND member NOT IN (SELECT value ->> 0 FROM json_each(?3)) ORDER BY member LIMIT ?4)"
+    " AND (?5 OR NOT EXISTS"
+    " (SELECT 1 FROM documents WHERE collection = ?1 AND id = ?2 AND member = ''))"
+    " RETURNING member = ''";
+constexpr std::int64_t kWriteRowsMax = 1000;
 constexpr const char* kWriteMembers =
     "INSERT INTO documents SELECT ?1, ?2, value ->> 0, json(value ->> 1) FROM json_each(?3)"
     " WHERE true ON CONFLICT DO UPDATE SET value = excluded.value"
@@ -68,6 +76,29 @@ Result<bool> has_documents(Database::State& state) {
   return !found.rows.empty();
 }
 
+enum class Whose { any, removed };  // `removed` spares a document that exists
+
+// Deletes the rows of a document that `kept` does not list, in as many writes as they need. Patches
+// can give a document more members than one write has rows. The first write has the member '', so
+// the document is gone at once. Returns whether that member was deleted.
+Result<bool> delete_members(Database::State& state, const std::string& collection,
+                            const std::string& id, const std::string& kept,
+                            Whose whose = Whose::any) {
+  bool existed = false;
+  for (std::int64_t part = kWriteRowsMax;;) {
+    const Result<SharedTables::Written> deleted = state.write(
+        kDeleteSomeMembers, {collection, id, kept, part, std::int64_t{whose == Whose::any}});
+    if (!deleted.ok()) {
+      if (deleted.error().code != Errc::too_large || state.in_transaction() || (part /= 2) == 0)
+        return deleted.error();
+      continue;
+    }
+    const std::vector<SqlValues>& rows = deleted->returned.rows;
+    existed = existed || std::ranges::count(rows, SqlValues{std::int64_t{1}}) > 0;
+    if (std::ssize(rows) < part) return existed;
+  }
+}
+
 Result<void> write_members(Database::State& state, const char* deletion,
                            const std::string& collection, const std::string& id,
                            const std::string& text) {
@@ -83,8 +114,17 @@ Result<void> write_members(Database::State& state, const char* deletion,
               std::string("documents need a table; run this at a server: ") + kCreateDocuments};
     DUNLIN_TRY(made);
   }
-  DUNLIN_TRY(
-      state.write(deletion + std::string(kWriteMembers), {collection, id, std::move(members)}));
+  const SqlValues values{collection, id, members};
+  const std::string both = deletion + std::string(kWriteMembers);
+  const Result<SharedTables::Written> written = state.write(both, values);
+  if (written.ok()) return {};
+  if (written.error().code != Errc::too_large || state.in_transaction()) return written.error();
+  // Too many old members may have to go. Delete nothing unless the new ones fit into a write.
+  DUNLIN_TRY(state.backend->tables().dry_run(kWriteMembers, values));
+  // A reader sees no document without the member '', so its left members go first.
+  DUNLIN_TRY(delete_members(state, collection, id, members, Whose::removed));
+  DUNLIN_TRY(state.write(kWriteMembers, values));
+  if (deletion == kDeleteOtherMembers) DUNLIN_TRY(delete_members(state, collection, id, members));
   return {};
 }
 
@@ -149,11 +189,7 @@ Result<bool> Database::remove_document(const std::string& collection, const std:
   DUNLIN_ASSIGN(const State::Use use, State::use(state_));
   DUNLIN_ASSIGN(const bool exists, has_documents(*state_));
   if (!exists) return false;
-  DUNLIN_ASSIGN(const SharedTables::Written removed,
-                state_->write("DELETE FROM documents WHERE collection = ?1 AND id = ?2"
-                              " RETURNING member = ''",
-                              {collection, id}));
-  return std::ranges::count(removed.returned.rows, SqlValues{std::int64_t{1}}) > 0;
+  return delete_members(*state_, collection, id, "[]");
 }
 
 }  // namespace dunlin

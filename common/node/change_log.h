@@ -26,6 +26,11 @@ class ChangeLog {
   // `storage_full` or `too_large`. After `closed` (shutdown or cancellation) the outcome is
   // unknown.
   virtual Result<Seq> change(replication::Change change, const std::stop_token& stop) = 0;
+  // Returns whether an ordinary change would get `storage_full`. The empty change names no log, so
+  // it is never appended.
+  bool is_full(const std::stop_token& stop) {
+    return change({}, stop).error().code == Errc::storage_full;
+  }
   // Returns how many gateways are known to store an entry that this node wrote. Includes this node
   // if it is a gateway.
   virtual std::size_t gateways_holding(const SharedTables::Written& written) = 0;

@@ -50,7 +50,7 @@ class Tables::Script {
                   " agreed, and only the operator refers to a table with WRITERS operator"};
     }
     DUNLIN_TRY(check_references());
-    DUNLIN_TRY(tables_.check_quota(used));
+    DUNLIN_TRY(tables_.check_quota(used, change_));
     if (!rows_.empty()) DUNLIN_TRY(apply_again());
     if (!change_.definitions.empty())
       store_.note(Event::Kind::schema, tables_.self_.log.node.to_string());

@@ -237,6 +237,12 @@ void Store::charge(const Table& table, ByteView key, const RowState& state,
   }
 }
 
+std::int64_t Store::charged() const {
+  std::int64_t all = 0;
+  for (const auto& [log, bytes] : charges_) all += bytes;
+  return all;
+}
+
 Result<std::int64_t> Store::used_by(const NodeId& node) {
   DUNLIN_TRY(select_used_.with(node.bytes).step());
   std::int64_t used = select_used_.integer(0);

@@ -71,6 +71,8 @@ class Store {
   // row changes, and with 1 afterwards.
   void charge(const Table& table, ByteView key, const RowState& state,
               const std::vector<Value>& values, std::int64_t sign);
+  // Returns by how many bytes the open transaction has changed what all nodes use.
+  std::int64_t charged() const;
   // Returns about how many bytes a node's definitions, values and deleted rows take in the tables.
   Result<std::int64_t> used_by(const NodeId& node);
 

@@ -18,6 +18,24 @@ namespace {
 constexpr std::string_view kKeyValueTable = "CREATE TABLE kv(key TEXT PRIMARY KEY, value)";
 constexpr std::uint64_t kApplyRowsMax = 1000;  // rows to apply in one transaction, about 10 ms
 
+bool only_removes(const Change& change) {
+  const auto drops = [](const Change::Defined& each) {
+    const auto* const alteration = std::get_if<Alteration>(&each.definition);
+    return alteration != nullptr && alteration->kind == Alteration::Kind::drop;
+  };
+  const auto deletes = [](const Change::Part& part) {
+    return std::ranges::all_of(part.rows, [](const auto& row) { return row.generation % 2 == 0; });
+  };
+  return std::ranges::all_of(change.definitions, drops) &&
+         std::ranges::all_of(change.parts, deletes);
+}
+
+// Returns whether a node that lacks room gains enough by a snapshot; see CompactionPolicy::full.
+bool makes_room(std::uint64_t logged, std::uint64_t snapshot) {
+  constexpr std::uint64_t kSavedBytesMin = 4 << 10;
+  return logged >= snapshot + std::max(snapshot / 2, kSavedBytesMin);
+}
+
 }  // namespace
 
 // Returns a random first id. Each run of a node counts up from there, so two runs collide only if
@@ -81,6 +99,8 @@ Result<bool> Tables::building() {
 
 Result<void> Tables::begin(Scope scope) {
   if (transaction_) return {Errc::backpressure, "another write to the tables is not finished"};
+  if (stale_) DUNLIN_TRY(store_->reload());
+  stale_ = false;
   DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(store_->db()));
   transaction_.emplace(std::move(transaction));
   scope_ = scope;
@@ -102,7 +122,7 @@ void Tables::roll_back() {
   if (scope_ == Scope::snapshot) compaction_ = {};  // abandon the incomplete snapshot
   if (scope_ == Scope::rows) return;
   statements_.clear();
-  (void)store_->reload();
+  stale_ = !store_->reload().ok();
 }
 
 Result<void> Tables::commit(Seq seq) {
@@ -158,6 +178,7 @@ Result<Written> Tables::finish(const Result<Change>& change) {
   }
   written.op = encode_change(*change);
   op_bytes_ = std::ssize(written.op->cbor);
+  written.frees = only_removes(*change) || -store_->charged() >= op_bytes_;
   constexpr std::size_t kRoomForSnapshot = 128;
   if (written.op->cbor.size() > kEntryOpsBytesMax - kRoomForSnapshot) {
     roll_back();
@@ -168,9 +189,12 @@ Result<Written> Tables::finish(const Result<Change>& change) {
 }
 
 // Refuses the open transaction if it makes this node's writes grow beyond their quota.
-Result<void> Tables::check_quota(std::int64_t used_before) {
+Result<void> Tables::check_quota(std::int64_t used_before, const Change& change) {
   DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
   if (used <= std::max(self_.quota, used_before)) return {};
+  // A drop, or the delete of another node's row, counts against this node although it frees room.
+  // It may do so while other nodes are far from stopping this node's changes.
+  if ((only_removes(change) || store_->charged() < 0) && used <= self_.limit() / 2) return {};
   return {Errc::storage_full,
           "the rows that this node wrote have reached its quota of " +
               std::to_string(self_.quota >> 10) +
@@ -244,15 +268,30 @@ Result<Tables::Compaction> Tables::plan_compaction(Track track) {
   return plan;
 }
 
+// Measuring reads all rows, so it waits until the logs have grown or this node's rows have shrunk.
+Result<bool> Tables::is_time_to_measure(Track track, const CompactionPolicy& policy) {
+  if (!ended_bytes_.contains(track)) DUNLIN_TRY(plan_compaction(track));
+  DUNLIN_ASSIGN(const LogCursor own, store_->cursor({self_.log.node, self_.log.epoch, track}));
+  const std::uint64_t logged = own.bytes + ended_bytes_[track];
+  if (!policy.full && logged < policy.bytes_min) return false;
+  const auto last = measured_.find(track);
+  if (last == measured_.end()) return !policy.full || makes_room(logged, 0);
+  DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
+  const std::int64_t grown = track == kTablesTrack ? used - last->second.used : 0;
+  const auto freed = static_cast<std::uint64_t>(std::max<std::int64_t>(-grown, 0));
+  if (!policy.full) return logged + policy.times * freed >= last->second.next;
+  const std::int64_t expected = static_cast<std::int64_t>(last->second.bytes) + grown;
+  return makes_room(logged, static_cast<std::uint64_t>(std::max<std::int64_t>(expected, 0)));
+}
+
 Result<Written> Tables::compact(const CompactionPolicy& policy) {
   DUNLIN_TRY(check_complete());
   for (const Track track : {kTablesTrack, kManagementTrack}) {
     if (compacting()) break;
-    if (!ended_bytes_.contains(track)) DUNLIN_TRY(plan_compaction(track));
-    DUNLIN_ASSIGN(const LogCursor own, store_->cursor({self_.log.node, self_.log.epoch, track}));
     const bool dropped = track == kTablesTrack && std::exchange(dropped_, false);
-    if (dropped || policy.measures_now) measure_at_[track] = 0;
-    if (own.bytes + ended_bytes_[track] < std::max(policy.bytes_min, measure_at_[track])) continue;
+    if (dropped) measured_.erase(track);
+    DUNLIN_ASSIGN(const bool due, is_time_to_measure(track, policy));
+    if (!due) continue;
     DUNLIN_ASSIGN(compaction_, plan_compaction(track));
     if (compaction_.logs.empty()) continue;
     compaction_.after_drop = dropped;
@@ -293,14 +332,15 @@ Result<std::optional<TableOp>> Tables::compact_step(const CompactionPolicy& poli
   const std::uint64_t logged = plan.own_bytes + plan.other_bytes;
   const std::uint64_t worth_at = policy.times * measured.bytes;
   const bool frees = measured.after_drop && logged >= measured.bytes + policy.bytes_min;
-  if (logged < worth_at && !frees) {
-    measure_at_[track] = std::max(worth_at, logged + logged / 4);
-    return std::optional<TableOp>();
-  }
+  const bool worthwhile =
+      policy.full ? makes_room(logged, measured.bytes) : logged >= worth_at || frees;
+  DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
+  measured_[track] = {measured.bytes, used,
+                      worthwhile ? worth_at : std::max(worth_at, logged + logged / 4)};
+  if (!worthwhile) return std::optional<TableOp>();
   // Start writing the snapshot. It is built from the tables, so it can replace only those log
   // entries that the tables already contain.
   DUNLIN_ASSIGN(const LogCursor own, store_->cursor(self_.log));
-  measure_at_[track] = worth_at;
   compaction_ = std::move(plan);
   compaction_.pass = std::make_unique<SnapshotWriter>(*store_, self_, compaction_.logs);
   compaction_.first = own.present().first_absent(1);

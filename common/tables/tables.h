@@ -157,7 +157,7 @@ class Tables {
                         const std::string& user, UtcMicros now);
   Result<Change> record(std::span<const Sql> statements, UtcMicros now);
   Result<void> choose_log(const Recorder::Rows& rows);
-  Result<void> check_quota(std::int64_t used_before);
+  Result<void> check_quota(std::int64_t used_before, const Change& change);
   Result<Written> finish(const Result<Change>& change);
   Result<void> apply_entries(const Author& author, std::span<const Entry> entries,
                              LogCursor& cursor, Applied& applied);
@@ -165,6 +165,7 @@ class Tables {
   Result<void> note_replaced(const Author& author, std::span<const Replaces::Log> logs);
   struct Compaction;
   Result<Compaction> plan_compaction(Track track);
+  Result<bool> is_time_to_measure(Track track, const CompactionPolicy& policy);
   Result<std::optional<TableOp>> compact_step(const CompactionPolicy& policy);
 
   Author self_;  // its log has the track that the open transaction writes
@@ -217,11 +218,15 @@ class Tables {
   std::map<LogId, Seq> ended_;
   std::map<Track, std::uint64_t> ended_bytes_;  // caches Compaction::other_bytes
   bool dropped_ = false;  // a drop has removed values since the last measuring
-  // For each track, check again whether a snapshot is worthwhile when the logs have this many
-  // bytes.
-  std::map<Track, std::uint64_t> measure_at_;
+  struct Measured {
+    std::uint64_t bytes = 0;  // the size of the snapshot
+    std::int64_t used = 0;    // what this node's writes took then
+    std::uint64_t next = 0;   // measure again when the logs have this many bytes
+  };
+  std::map<Track, Measured> measured_;
   std::optional<std::pair<LogId, Seq>> missed_;  // an own entry whose commit to the tables failed
-  Scope scope_ = Scope::rows;                    // what the open transaction may modify
+  bool stale_ = false;         // the store could not read its schema again after a rollback
+  Scope scope_ = Scope::rows;  // what the open transaction may modify
   // Cache of prepared user statements, keyed by SQL text.
   std::map<std::string, Prepared, std::less<>> statements_;
 };

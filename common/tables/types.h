@@ -32,6 +32,7 @@ struct Written {
   std::size_t rows = 0;
   Track track = kTablesTrack;  // the track of that log; see Table::track()
   SqlResult returned = {};     // the rows of the last statement with RETURNING, or a SELECT
+  bool frees = false;          // it only deletes and drops, or removes more bytes than it takes
 };
 
 struct TablesOptions {
@@ -56,8 +57,9 @@ struct CompactionPolicy {
   // The logs must be this many times as large as the snapshot. After a drop it is enough that the
   // snapshot saves `bytes_min`.
   std::uint64_t times = 3;
-  // Measures the snapshot although the logs have grown little since the last measurement.
-  bool measures_now = false;
+  // Set while the node refuses writes for lack of room. It is then enough that the snapshot saves a
+  // third. A smaller gain would not leave room for the snapshot beside the logs that it replaces.
+  bool full = false;
 };
 
 struct Applied {

@@ -240,7 +240,7 @@ Result<Change> Tables::record(const std::function<Result<void>()>& run_statement
     DUNLIN_TRY(local.check_foreign_keys());
   DUNLIN_TRY(local.record_user(user));
   DUNLIN_ASSIGN(Change change, local.build(now));
-  DUNLIN_TRY(check_quota(used));
+  DUNLIN_TRY(check_quota(used, change));
   if (own_entry_waits_ && changes_a_counter(change))
     return {Errc::backpressure,
             "this node cannot change a counter while an earlier write of its own waits for a"

@@ -93,7 +93,7 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
             ? "Changes of tables take half of this device's storage, so it accepts no more of them."
             : "The device's changes of tables exceed its quota, so no more of them are stored "
               "here.",
-        {.advice = self ? "Raise `max_bytes` in `[storage]`."
+        {.advice = self ? "Delete a third of the rows, or raise `max_bytes` in `[storage]`."
                         : "Revoke the device, or raise `table_quota` in `[storage]` on all devices "
                           "with tables."}));
   if (forked)

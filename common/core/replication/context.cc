@@ -100,7 +100,15 @@ bool Context::has_room_for(const LogId& log) const {
   if (log.track == kManagementTrack)
     return !members.has_certificate(log.node) || members.is_privileged(log.node);
   // The peers of a group fill together, and only the snapshots of others can then free their room.
-  return in_group ? table_logs.has_room_for_snapshots() : !table_logs.full();
+  if (in_group ? table_logs.has_room_for_snapshots() : !table_logs.full()) return true;
+  // Any full node takes the snapshot that will free entries which it still stores.
+  for (auto at = table_logs.floors.lower_bound({log.node, {}, {}});
+       at != table_logs.floors.end() && at->first.node == log.node; ++at) {
+    const LogRecord* const stored = table.find(at->first);
+    if (stored != nullptr && stored->state.held().first().value_or(kSeqMax) < at->second)
+      return table_logs.has_room_to_replace();
+  }
+  return false;
 }
 
 Seq Context::summarised(const LogId& log) const {

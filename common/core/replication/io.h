@@ -53,6 +53,9 @@ struct Change {
   LogId log;
   TableOp op;
   bool of_snapshot = false;  // the snapshot will replace earlier changes, and so free room
+  // Set for a delete, a drop or a repeat, which the size limit must not stop. The stored rows bound
+  // the size of all such changes.
+  bool passes_limit = false;
 };
 struct ExpectChange {};  // see ChangeLog::expect_change()
 struct Flush {};         // turns all buffered readings into log entries now

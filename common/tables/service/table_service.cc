@@ -230,7 +230,10 @@ Result<bool> TableService::apply() {
   if (std::exchange(damage_, {}) || changed) DUNLIN_TRY(feed_->poll());
   DUNLIN_ASSIGN(const bool more, feed_->step());
   const std::lock_guard lock(mutex_);
-  if (!more && !changed_ && caught_up_) publish(*std::exchange(caught_up_, std::nullopt));
+  if (!more && !changed_ && caught_up_) {
+    publish(*std::exchange(caught_up_, std::nullopt));
+    if (!std::exchange(seeks_room_, true)) wrote_ = true;
+  }
   return more;
 }
 
@@ -239,7 +242,8 @@ Result<void> TableService::open_feed() {
   if (self == LogId{}) return {Errc::closed, "the node has stopped"};
   feed_.reset();  // close tables.db before opening it again
   const auto on_event = [this](const Event& event) {
-    wrote_ = wrote_ || event.kind == Event::Kind::schema;  // a drop makes changes outdated
+    // The drops, deletes and updates of other nodes make this node's changes outdated, too.
+    wrote_ = wrote_ || event.kind == Event::Kind::schema || event.kind == Event::Kind::change;
     const auto repeated = event.kind == Event::Kind::refused
                               ? warnings_.pass(event.subject, steady_now())
                               : std::nullopt;
@@ -266,6 +270,7 @@ std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token&
   if (steady_now() >= next_rescan_) {
     next_rescan_ = steady_now() + kRescanEvery;
     changed_ = wrote_ = true;  // a log may have ended, which is a reason for a snapshot, too
+    seeks_room_ = true;
     if (feed_) feed_->rescan();
   }
   if (jobs_.empty()) return nullptr;
@@ -275,6 +280,7 @@ std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token&
 }
 
 Result<TableService::Outcome> TableService::run_job(const Job& job, const std::stop_token& stop) {
+  if (!job.dry) await_room(stop);
   if (job.transaction) {  // it cannot be repeated for a new log, as other writes are below
     log_.expect_change();
     if (feed_ && feed_->self() != log_.tables_log()) feed_.reset();
@@ -306,7 +312,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
       return outcome;
     }
     if (!written->op) return Outcome{{.returned = written->returned}};
-    const Result<Seq> entry = append(*written, /*of_snapshot=*/false, stop);
+    const Result<Seq> entry = append(*written, Purpose::statement, stop);
     if (entry.ok()) {
       if (feed_->tables().defined()) rescan();  // changes of others may wait for these definitions
       return Outcome{{written->rows, *entry, feed_->self().epoch.value, written->track.value,
@@ -321,40 +327,55 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
 // Returns whether more steps follow.
 bool TableService::compact(const std::stop_token& stop) {
   if (!wrote_) return false;
-  // A full log cannot grow to the size at which the next measurement is due.
-  const CompactionPolicy policy = room_ == Room::wanted
-                                      ? CompactionPolicy{.times = 2, .measures_now = true}
-                                      : CompactionPolicy{};
+  if (!feed_->tables().compacting()) full_ = log_.is_full(stop);
+  const CompactionPolicy policy{.full = full_ && seeks_room_};
   const auto step = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const tables::Written written, feed_->tables().compact(policy));
-    if (written.op) DUNLIN_TRY(append(written, /*of_snapshot=*/true, stop));
+    if (written.op) DUNLIN_TRY(append(written, Purpose::snapshot, stop));
     return {};
   }();
   if (!step.ok() && step.error().code == Errc::revoked) {
     feed_.reset();  // the node has switched to a new log, so begin again there
     return true;
   }
-  if (!step.ok()) warn("tables_not_compacted", step.error());
+  if (!step.ok()) {
+    warn("tables_not_compacted", step.error());
+    seeks_room_ = false;
+  }
   wrote_ = step.ok() && feed_->tables().compacting();
-  if (!wrote_ && room_ == Room::wanted) room_ = Room::sought;
   return wrote_;
+}
+
+// Gives a full log the time to shrink, so that a write works right after the deletes that make room
+// for it. The node releases the replaced entries a moment after the snapshot, or after its Ack.
+void TableService::await_room(const std::stop_token& stop) {
+  constexpr auto kSnapshotTimeMax = seconds(5);
+  constexpr auto kLookEvery = std::chrono::milliseconds(5);
+  constexpr int kLooksMax = 400;
+  if (!full_ || !feed_ || !feed_->is_built() || !(full_ = log_.is_full(stop))) return;
+  wrote_ = true;
+  const Instant deadline = steady_now() + kSnapshotTimeMax;
+  while (feed_ && !stop.stop_requested() && steady_now() < deadline && compact(stop)) {
+  }
+  if (!std::exchange(freed_, false)) return;
+  for (int i = 0; i < kLooksMax && (full_ = log_.is_full(stop)); ++i)
+    std::this_thread::sleep_for(kLookEvery);
 }
 
 // Appends a change durably to this node's log, then commits the open transaction of tables.db.
 // Rolls the transaction back if the append fails.
-Result<Seq> TableService::append(const tables::Written& written, bool of_snapshot,
+Result<Seq> TableService::append(const tables::Written& written, Purpose purpose,
                                  const std::stop_token& stop) {
   const LogId log{feed_->self().node, feed_->self().epoch, written.track};
-  const Result<Seq> entry = log_.change({log, *written.op, of_snapshot}, stop);
+  const bool of_snapshot = purpose == Purpose::snapshot;
+  const Result<Seq> entry = log_.change(
+      {log, *written.op, of_snapshot, written.frees || purpose == Purpose::repeat}, stop);
   if (!entry.ok()) {
     feed_->tables().roll_back();
-    if (entry.error().code == Errc::storage_full && room_ == Room::enough) {
-      room_ = Room::wanted;
-      wrote_ = true;
-    }
+    if (entry.error().code == Errc::storage_full && !of_snapshot) wrote_ = true;
     return entry;
   }
-  if (!of_snapshot) room_ = Room::enough;
+  freed_ = of_snapshot;
   wrote_ = true;
   if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
     // The write is durable in the log, but committing it to tables.db failed. It will be applied

@@ -73,16 +73,19 @@ class TableService final : public SharedTables {
   std::shared_ptr<Job> next_job(const std::stop_token& stop, bool busy);
   Result<Outcome> run_job(const Job& job, const std::stop_token& stop);
   bool compact(const std::stop_token& stop);
+  void await_room(const std::stop_token& stop);
   void rescan();
   void note_problems(const Result<bool>& applied);
-  Result<Seq> append(const tables::Written& written, bool of_snapshot, const std::stop_token& stop);
+  enum class Purpose { statement, repeat, snapshot };
+  Result<Seq> append(const tables::Written& written, Purpose purpose, const std::stop_token& stop);
 
   node::ChangeLog& log_;
   const OnEvent observer_;
   std::optional<TableFeed> feed_;  // worker thread only; empty until opened and after an error
   bool wrote_ = false;             // worker thread only: the logs may need compacting
-  // After a write has found the log full, one attempt to compact it follows.
-  enum class Room { enough, wanted, sought } room_ = Room::enough;
+  bool full_ = true;               // worker thread only: the log may refuse ordinary writes
+  bool seeks_room_ = true;  // worker thread only: false for a while after a snapshot has failed
+  bool freed_ = false;      // worker thread only: the last change was part of a snapshot
   std::optional<Error> damage_;  // worker thread only: why tables.db must still be rebuilt
   RateLimit warnings_;           // worker thread only
   Instant next_rescan_;          // time of the next periodic check of all logs; worker thread only

@@ -289,3 +289,27 @@ def test_sqlite_cannot_write_to_the_tables(rig):
                 with pytest.raises(sqlite3.OperationalError, match="dunlin"):
                     plain.execute(sql)
             assert plain.execute("SELECT * FROM u").fetchall() == [(1, 1)]
+
+
+@pytest.mark.parametrize("value", ["x" * 2_000_000, b"x" * (2**20 + 1), b"x" * 2**20], ids=["text", "blob", "limit"])
+def test_refuses_a_big_value_and_keeps_the_old_one(db, value):
+    db.kv["photo"] = "old"
+    for write in (lambda: db.kv.__setitem__("photo", value), lambda: db.execute("UPDATE kv SET value = ?", [value]),
+                  lambda: db.executemany("REPLACE INTO kv VALUES('photo', ?)", [[value]])):
+        with pytest.raises(dunlin.Error, match="47 KiB"):
+            write()
+    assert db.kv["photo"] == "old"
+
+
+def test_removes_and_replaces_a_document_with_more_members_than_a_write_has_rows(db):
+    notes = db.documents("notes")
+    for name in ("removed", "replaced"):
+        for part in range(3):
+            notes.patch(name, **{f"member_{part}_{n}": n for n in range(450)})
+    with pytest.raises(dunlin.Error, match="47 KiB"):
+        notes["replaced"] = {"text": "x" * 50_000}
+    assert len(notes["replaced"]) == 1350
+    del notes["removed"]
+    notes["replaced"] = {"member_0_0": 1}
+    assert dict(notes) == {"replaced": {"member_0_0": 1}}
+    assert db.query("SELECT count(*) FROM documents").fetchone() == (2,)

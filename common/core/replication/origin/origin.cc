@@ -541,15 +541,16 @@ Result<void> Origin::change(const Moment& now, const Change& change) {
   const bool full = excess() > 0 && std::ranges::all_of(tracks_, [](const OwnTrack& track) {
                       return track.refusing || is_kept_whole(track.policy.track);
                     });
-  if (write_failed_ || full)
-    return {Errc::storage_full, "the disk has no room for changes of the tables"};
   // An offline agent cannot free what its snapshot replaces, because no gateway has acknowledged
   // it.
-  const bool frees = change.of_snapshot && (!awaits_acks() || !c_.peers.gateways().empty());
+  const bool frees = change.passes_limit ||
+                     (change.of_snapshot && (!awaits_acks() || !c_.peers.gateways().empty()));
+  if (write_failed_ || (full && !frees))
+    return {Errc::storage_full, "the disk has no room for changes of the tables"};
   if (c_.table_logs.refuses_own() && !frees)
     return {Errc::storage_full,
             std::string("changes of tables take half of the size limit, and the rest is for "
-                        "readings; raise max_bytes") +
+                        "readings; delete a third of the rows, or raise max_bytes") +
                 (awaits_acks() ? ", or wait until a gateway has the changes" : "")};
   OwnTrack& track = owner_of(change.log);
   if (change.log != track.log || !holds_tables(track.log.track))

@@ -115,6 +115,8 @@ void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log&
   if (source == nullptr || !c_.receives(item.log) || c_.members.is_authority(item.log.node)) return;
   IntervalSet gone = offered.deleted;
   if (offered.floor > 1) gone.insert({1, offered.floor - 1});
+  if (offered.floor > 1 && holds_tables(item.log.track) && c_.table.find(item.log) != nullptr)
+    c_.table_logs.floors[item.log] = offered.floor;
   // A gateway copies truncated readings from history, and lags until it has them.
   const bool copied = c_.role == Role::gateway && !c_.in_group && !is_kept_whole(item.log.track);
   // A peer may never meet the author, so the lag of its log counts from a neighbour's word.

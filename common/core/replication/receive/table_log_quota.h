@@ -21,6 +21,8 @@ struct TableLogLimits {
 class TableLogQuota {
  public:
   TableLogLimits limits;
+  // Another node has released the entries of each log before this one, so a snapshot replaces them.
+  std::map<LogId, Seq> floors;
 
   void measured(std::map<NodeId, std::uint64_t> bytes, std::optional<std::uint64_t> own = {}) {
     bytes_ = std::move(bytes);
@@ -37,9 +39,12 @@ class TableLogQuota {
   void add_own(std::uint64_t bytes) { total_ += counts_own_ ? bytes : 0; }
 
   bool full() const { return limits.bytes_max > 0 && total_ >= limits.bytes_max; }
-  // Returns whether less than 1.5 times the limit is stored. A snapshot has a third of its log's
-  // size.
+  // Returns whether less than 1.5 times the limit is stored. A usual snapshot has a third of its
+  // log's size.
   bool has_room_for_snapshots() const { return !full() || total_ / 3 < limits.bytes_max / 2; }
+  // Returns whether less than 1.75 times the limit is stored. The snapshot of a full node has up to
+  // two thirds of its log's size.
+  bool has_room_to_replace() const { return !full() || total_ / 7 < limits.bytes_max / 4; }
   bool refuses_own() const { return counts_own_ && full(); }
   // An honest node's log holds up to 4.5 snapshots: the old one, changes, and the new one. After an
   // outage, 3.5 more arrive before the old ones go. A lower limit would refuse those for ever.

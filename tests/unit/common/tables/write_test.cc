@@ -256,5 +256,54 @@ TEST_F(WriteTest, ACheckOfAnotherNodeRunsUnderTheLimitsOfAWrite) {
     EXPECT_EQ(a_.tables().has_row({"SELECT " + check}).error().code, Errc::invalid_argument);
 }
 
+TEST_F(WriteTest, RefusesAParameterThatSqliteCannotBind) {
+  a_.write("REPLACE INTO kv VALUES('photo', 'old')");
+  const Sql put{"REPLACE INTO kv VALUES('photo', ?1)", {std::string(2'000'000, 'x')}};
+  const Result<Written> written = a_.tables().write(put, kNow);
+  ASSERT_FALSE(written.ok());
+  EXPECT_EQ(written.error().code, Errc::too_large);
+  EXPECT_THAT(written.error().context, HasSubstr("47 KiB"));
+  EXPECT_EQ(a_.query("SELECT value FROM kv"), "old\n");
+}
+
+TEST_F(WriteTest, CompilesARepeatedStatementOfAScriptOnce) {
+  a_.define("CREATE TABLE t(k INTEGER PRIMARY KEY, n); INSERT INTO t VALUES(1, 0)");
+  const std::string statement = "UPDATE t SET n = n + 1";
+  std::string script;
+  for (int i = 0; i < 50; ++i) script += statement + "; -- again\n";
+  a_.write(script);
+  EXPECT_EQ(a_.query("SELECT n FROM t"), "50\n");
+  // A cache whose keys have the rest of the script would copy that for each statement.
+  sqlite3* const db = a_.tables().store().db().raw();
+  int compiled = 0;
+  for (auto* each = sqlite3_next_stmt(db, nullptr); each; each = sqlite3_next_stmt(db, each))
+    compiled += std::string_view(sqlite3_sql(each)).ends_with(statement) ? 1 : 0;
+  EXPECT_EQ(compiled, 1);
+}
+
+TEST_F(WriteTest, StopsAScriptWhoseDefinitionsCannotFit) {
+  std::string script;
+  for (int i = 0; i < 60; ++i)
+    script += "CREATE VIEW v" + std::to_string(i) + " AS SELECT '" + std::string(900, 'x') + "';";
+  EXPECT_THAT(refused_definition(script + "NO SQL"), HasSubstr("definitions take more than 47"));
+}
+
+TEST_F(WriteTest, ANodeAtItsQuotaDeletesAndDrops) {
+  a_.define("CREATE TABLE t(k INTEGER PRIMARY KEY, v); INSERT INTO t VALUES(1, 'of another node')");
+  Replica full(3, Role::agent, 16 << 10);
+  full.pull(a_);
+  for (int key = 2; key < 18; ++key)
+    full.write(Sql{"INSERT INTO kv VALUES(?1, zeroblob(965))", {std::to_string(key)}});
+  for (int key = 2; key < 100; ++key) {
+    const Result<Written> written =
+        full.tables().write(Sql{"INSERT INTO t(k) VALUES(?1)", {key}}, kNow);
+    if (!written.ok()) break;
+    full.keep(written);
+  }
+  ASSERT_THAT(full.refusal("INSERT INTO t(k) VALUES(0)"), HasSubstr("quota"));
+  full.write("DELETE FROM t WHERE k = 1");
+  full.define("DROP TABLE t");
+}
+
 }  // namespace
 }  // namespace dunlin::tables

@@ -255,6 +255,54 @@ TEST_F(Peers, FreeEachOthersChangesWhenTablesFillHalfOfTheirLimit) {
   EXPECT_TRUE(eventually([&] { return b.tables->put("valve", "open").ok(); }));
 }
 
+// Inserts photos until the node refuses one, and returns their number.
+int fill_with_photos(const Program& program) {
+  EXPECT_TRUE(program.tables->write("CREATE TABLE photos(id INTEGER PRIMARY KEY, data)").ok());
+  for (std::int64_t id = 0; id < 500; ++id) {
+    Bytes photo(20'000);
+    security::random_bytes(photo);
+    const auto written = program.tables->write("INSERT INTO photos VALUES(?1, ?2)", {id, photo});
+    if (written.ok()) continue;
+    EXPECT_EQ(written.error().code, Errc::storage_full);
+    return static_cast<int>(id);
+  }
+  ADD_FAILURE() << "the tables never became full";
+  return 0;
+}
+
+TEST_F(Peers, WriteAgainRightAfterTheyHaveFreedFullTables) {
+  constexpr std::uint64_t kLimit = 2 << 20;
+  int name = 0;
+  for (const char* const way : {"DELETE FROM photos WHERE id % 5 < 2", "DROP TABLE photos",
+                                "UPDATE photos SET data = NULL"}) {
+    const DatabaseOptions options = peer(std::to_string(++name), kLimit);
+    fill_with_photos(Program(options));
+    const Program restarted(options);
+    DUNLIN_ASSERT_OK(restarted.tables->write("DELETE FROM photos WHERE id = 0"));
+    DUNLIN_ASSERT_OK(restarted.tables->write(way));
+    DUNLIN_ASSERT_OK(restarted.tables->put("valve", "open"));
+  }
+}
+
+TEST_F(Peers, FreeTheRoomOfRowsThatAnotherPeerHasDeleted) {
+  constexpr std::uint64_t kLimit = 2 << 20;
+  Program a(peer("a", kLimit)), b(peer("b", kLimit));
+  const int photos = fill_with_photos(a);
+  ASSERT_TRUE(eventually([&] { return b.number("SELECT count(*) FROM photos") == photos; }));
+  DUNLIN_ASSERT_OK(b.tables->write("DELETE FROM photos WHERE id % 5 < 2"));
+  for (const Program* const each : {&a, &b})
+    EXPECT_TRUE(eventually([&] { return each->tables->put("valve", "open").ok(); }));
+}
+
+TEST_F(Peers, AnOfflineAgentDeletesFromItsFullTables) {
+  Program agent({.data_dir = folder_.file("agent"),
+                 .broker_url = "mqtt://127.0.0.1:1",
+                 .bytes_max = 2 << 20});
+  fill_with_photos(agent);
+  DUNLIN_ASSERT_OK(agent.tables->write("DELETE FROM photos"));
+  DUNLIN_ASSERT_OK(agent.tables->write("DROP TABLE photos"));
+}
+
 TEST_F(Peers, AnOfflineAgentRefusesChangesOfTablesAtHalfItsLimitAndKeepsItsReadings) {
   constexpr std::int64_t kLimit = 4 << 20;
   Program agent(
