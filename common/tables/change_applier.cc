@@ -216,10 +216,11 @@ Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& r
   DUNLIN_ASSIGN(RowState state, store_.read_state(table, key));
   DUNLIN_ASSIGN(const IncomingRow in,
                 incoming(change, row, target, row.generation < state.generation));
+  const bool deleted_here = !state.exists() && !state.cells.empty() &&
+                            store_.logs()[state.cells.front().stamp.log].node == self_;
   // This node's own delete cannot have seen a write that arrives only now, whatever its time. Such
   // a write changes nothing, so `state` is not stored.
-  if (!state.exists() && state.generation == row.generation + 1 && !state.cells.empty() &&
-      store_.logs()[state.cells.front().stamp.log].node == self_ && !moved_from_ &&
+  if (deleted_here && state.generation == row.generation + 1 && !moved_from_ &&
       store_.changes().is_news(change.time))
     state.cells.front().seen = kWeakStamp;
   DUNLIN_TRY(list_dropped(change, row, target, state));
@@ -230,7 +231,15 @@ Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& r
     DUNLIN_ASSIGN(values, store_.read_values(table, row.key));
     before = values;
   }
+  DUNLIN_ASSIGN(const OwnWrites own,
+                repeats_.observe(table, key, {author_, change, row, in}, state, values));
+  // Snapshots give this node's delete the stamp below. If the node gave way to an earlier delete,
+  // each of the two nodes would leave the row to the other's snapshots.
+  if (deleted_here && in.generation == state.generation && has_repeats(table) &&
+      in.time <= latest_stamp(table, state))
+    return {};
   const bool later = in.generation > state.generation;
+  const bool marked = std::exchange(state.own, own) != own;
   store_.charge(table, key, state, values, -1);
   std::vector<Loss> losses;
   const bool changed = merge_row(store_.rules(table), in, state, values, losses);
@@ -238,7 +247,7 @@ Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& r
   const bool agreed = table.definition.agreed();
   if (!losses.empty() && !agreed) DUNLIN_TRY(list_losses(table, row.key, losses));
   store_.charge(table, key, state, values, 1);
-  if (!changed) return {};
+  if (!changed) return marked ? store_.write_state(table, key, state) : Result<void>();
   if (agreed && store_.on_agreed_row && (later || (existed && values != before)))
     store_.on_agreed_row(table, key);
   ++rows_;
@@ -258,8 +267,8 @@ Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& r
   if (existed || state.exists()) DUNLIN_TRY(store_.write_values(table, row.key, values, state));
   DUNLIN_TRY(list_change(change, row, table, existed ? &before : nullptr,
                          state.exists() ? &values : nullptr));
-  return state.exists() && !in.from_snapshot && !agreed ? list_twins(table, row.key, state)
-                                                        : Result<void>();
+  const bool is_new = !in.from_snapshot || change.time > 0;  // a repeated insert has a time
+  return state.exists() && is_new && !agreed ? list_twins(table, row.key, state) : Result<void>();
 }
 
 Result<void> ChangeApplier::list_dropped(const Change& change, const Change::Row& row,

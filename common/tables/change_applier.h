@@ -4,6 +4,7 @@
 #include <set>
 
 #include "common/tables/access.h"
+#include "common/tables/repeats.h"
 #include "common/tables/store.h"
 
 namespace dunlin::tables {
@@ -18,8 +19,9 @@ class ChangeApplier {
   };
 
   // Pass this node as `self` if the log may be that of another one.
-  ChangeApplier(Store& store, const Author& author, std::optional<NodeId> self = {})
-      : store_(store), author_(author), self_(self) {}
+  ChangeApplier(Store& store, Repeats& repeats, const Author& author,
+                std::optional<NodeId> self = {})
+      : store_(store), repeats_(repeats), author_(author), self_(self) {}
 
   // Applies all rows of a change or none. Returns an error only if the storage fails.
   Result<Outcome> apply(const ChangeBytes& bytes);
@@ -64,6 +66,7 @@ class ChangeApplier {
   Result<void> list_twins(Table& table, const std::vector<Value>& key, RowState& state);
 
   Store& store_;
+  Repeats& repeats_;
   const Author& author_;
   const std::optional<NodeId> self_;
   std::uint32_t log_ = 0;  // our number for the log whose changes are being applied

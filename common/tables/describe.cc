@@ -92,7 +92,8 @@ std::vector<RowText> describe(const Change& change, const Author& author, Schema
     for (const Change::Row& row : part.rows) {
       if (table == nullptr || row.key.size() != table->definition.key.size()) continue;
       const bool allowed = may_write(table->definition, author, author.log.node, row.key).ok();
-      const char* const mark = !allowed ? "refused: " : change.snapshot_of ? "snapshot: " : "";
+      const char* const again = change.time > 0 ? "repeat: " : "snapshot: ";
+      const char* const mark = !allowed ? "refused: " : change.snapshot_of ? again : "";
       rows.push_back({table->name, key_text(row.key), mark + describe_row(*table, part, row)});
     }
   }

@@ -7,6 +7,7 @@
 #include "common/core/log/limits.h"
 #include "common/tables/fleet_schema.h"
 #include "common/tables/layout.h"
+#include "common/tables/repeats.h"
 
 namespace dunlin::tables {
 
@@ -308,7 +309,7 @@ Result<Change> LocalChange::build(UtcMicros now) {
 Result<bool> LocalChange::stamp(Row& row, UtcMicros now, Change::Row& out) {
   Table& table = *row.table;
   out.generation = next_generation(table, row.state, row.action != SQLITE_DELETE, now);
-  out.seen = row.state.latest();
+  out.seen = latest_stamp(table, row.state);
   const bool same_generation = out.generation == row.state.generation;
   const UtcMicros time = stamp_of(table.definition, self_.rank(), now, out);
   if (same_generation && time % kGatewayStamps == out.seen % kGatewayStamps) {
@@ -338,6 +339,7 @@ Result<bool> LocalChange::stamp(Row& row, UtcMicros now, Change::Row& out) {
   store_.charge(table, row.key_cbor, row.state, row.after, 1);
   if (out.cells.empty() && same_generation) return false;
   out.key = row.key;
+  if (has_repeats(table)) note_own_write(row.state.own, out, row.action == SQLITE_INSERT, time);
   DUNLIN_TRY(store_.write_state(table, row.key_cbor, row.state));
   return true;
 }

@@ -13,6 +13,9 @@ namespace {
 // increment twice when changes are copied to a new log (see MovedTotals).
 constexpr std::uint64_t kMovedAfter = 2ULL << 62, kMovedBefore = 3ULL << 62;
 
+// RowState::own is stored as a last cell with this column and no log, which 0.5.0 ignores.
+constexpr std::uint32_t kOwnColumn = (1U << 26) - 1;
+
 // Returns whether an incoming value wins over the stored one.
 bool replaces(const MergeRules& rules, Rule rule, const Stamp& stamp, const Value& value,
               const CellState& known, const Value& present) {
@@ -199,7 +202,7 @@ Bytes encode_row_state(const RowState& state) {
   out.reserve(24 + 2 * state.cells.size());
   append_varint(out, state.generation);
   const CellState* before = nullptr;
-  for (const CellState& cell : state.cells) {
+  const auto append = [&](const CellState& cell) {
     const bool same = before != nullptr && before->stamp == cell.stamp && before->seen == cell.seen;
     append_varint(out,
                   std::uint64_t{cell.column} << 2 | (cell.total != 0 ? 2U : 0U) | (same ? 1U : 0U));
@@ -210,7 +213,10 @@ Bytes encode_row_state(const RowState& state) {
     }
     if (cell.total != 0) append_varint(out, zigzag(cell.total));
     before = &cell;
-  }
+  };
+  for (const CellState& cell : state.cells) append(cell);
+  if (const OwnWrites& own = state.own; own.since > 0)
+    append({kOwnColumn, {own.since, 0}, own.since, own.repeated ? 2 : own.inserted ? 0 : 1});
   return out;
 }
 
@@ -237,7 +243,11 @@ Result<RowState> decode_row_state(ByteView bytes) {
       DUNLIN_ASSIGN(const std::uint64_t total, r.varint());
       cell.total = unzigzag(total);
     }
-    state.cells.push_back(cell);
+    if (cell.column == kOwnColumn) {
+      state.own = {cell.stamp.time, cell.total != 1, cell.total == 2};
+    } else {
+      state.cells.push_back(cell);
+    }
   }
   return state;
 }

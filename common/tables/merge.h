@@ -27,9 +27,18 @@ struct CellState {
   bool operator==(const CellState&) const = default;
 };
 
+// What this node has written in the present generation of a row. Only Repeats reads it.
+struct OwnWrites {
+  UtcMicros since = 0;    // the time of its insert, or else of its first addition; 0 if unknown
+  bool inserted = false;  // `since` is that of an insert
+  bool repeated = false;  // the node has begun this generation by repeating that insert
+  bool operator==(const OwnWrites&) const = default;
+};
+
 struct RowState {
   std::uint64_t generation = 0;  // 0 until the row is first inserted
   std::vector<CellState> cells;  // ordered by column, then by log
+  OwnWrites own = {};
 
   bool exists() const { return generation % 2 == 1; }
   // Returns the time of the latest write to the row, or 0 if there is none. Gateways may add a

@@ -417,7 +417,7 @@ class Tables::Script {
     tables_.statements_.clear();
     DUNLIN_TRY(store_.reload());
     DUNLIN_ASSIGN(const auto outcome,
-                  ChangeApplier(store_, tables_.self_).apply({.cbor = op.cbor}));
+                  ChangeApplier(store_, tables_.repeats_, tables_.self_).apply({.cbor = op.cbor}));
     if (outcome == ChangeApplier::Outcome::applied) return {};
     return {Errc::invalid_argument, "other nodes would refuse this script; split it"};
   }

@@ -5,6 +5,7 @@
 
 #include "common/core/log/limits.h"
 #include "common/storage/row_values.h"
+#include "common/tables/repeats.h"
 
 namespace dunlin::tables {
 
@@ -181,7 +182,9 @@ Result<void> SnapshotWriter::add_row(RowState& state, std::uint32_t log) {
   // A reader must never see a part of an agreed row.
   if (table->definition.agreed()) out.make_room(key_.size(), values);
   const CellState* const row = state.find(0, &log);
-  out.add_row(*table, key, key_.size(), state.generation, row != nullptr ? row->stamp.time : 0);
+  UtcMicros time = 0;
+  if (row != nullptr) time = state.exists() ? row->stamp.time : latest_stamp(*table, state);
+  out.add_row(*table, key, key_.size(), state.generation, time);
   for (std::size_t i = 0; i < table->columns.size(); ++i) {
     const MergeColumn& column = table->columns[i];
     const bool counter = column.definition.rule == Rule::counter;

@@ -51,7 +51,8 @@ Tables::Tables(std::unique_ptr<Store> store, const Author& self, const TablesOpt
       read_readings_(options.read_readings),
       is_stream_(options.is_stream),
       guard_(options.write_time_max),
-      store_(std::move(store)) {
+      store_(std::move(store)),
+      repeats_(*store_, self_) {
   store_->evaluator().time_max = options.write_time_max;
 }
 Tables::~Tables() = default;
@@ -74,6 +75,9 @@ Result<void> Tables::prepare() {
   DUNLIN_TRY(add_functions());
   guard_.install(store_->db(), store_->schema());
   DUNLIN_TRY(begin(Scope::structure));
+  DUNLIN_TRY(repeats_.prepare());
+  DUNLIN_ASSIGN(const bool is_new, building());
+  repeats_.set_building(is_new);
   for (const Track track : {kTablesTrack, kManagementTrack})
     DUNLIN_TRY(store_->number_of({self_.log.node, self_.log.epoch, track}));
   std::vector<std::string_view> built_in{kKeyValueTable};
@@ -95,6 +99,12 @@ Result<bool> Tables::building() {
   DUNLIN_ASSIGN(const std::int64_t rows,
                 store_->db().query_integer("SELECT count(*) FROM dunlin_building"));
   return rows > 0;
+}
+
+Result<void> Tables::finish_building() {
+  DUNLIN_TRY(store_->db().execute("DELETE FROM dunlin_building"));
+  repeats_.set_building(false);
+  return {};
 }
 
 Result<void> Tables::begin(Scope scope) {
@@ -208,14 +218,39 @@ Result<Written> Tables::adopt(const Change& change) {
   if (!change.definitions.empty()) statements_.clear();
   const TableOp op = encode_change(change);
   const Result<ChangeApplier::Outcome> outcome =
-      ChangeApplier(*store_, self_).apply({.cbor = op.cbor});
+      ChangeApplier(*store_, repeats_, self_).apply({.cbor = op.cbor});
   if (!outcome.ok()) return finish(outcome.error());
   if (*outcome == ChangeApplier::Outcome::applied) return finish(change);
   return finish(Error{Errc::malformed, "a row or a definition does not fit its table"});
 }
 
+Result<Written> Tables::repeat() {
+  if (!may_repeat()) return Written{};
+  DUNLIN_TRY(check_complete());
+  DUNLIN_TRY(begin(Scope::rows));
+  Result<Written> written = [&]() -> Result<Written> {
+    DUNLIN_ASSIGN(const std::optional<Change> change,
+                  repeats_.next([this](const LogId& log) { return ended_.contains(log); }));
+    if (!change) {
+      DUNLIN_TRY(transaction_->commit());
+      return Written{};
+    }
+    self_.log.track = store_->schema().find(change->parts[0].table)->track();
+    TableOp op = encode_change(*change);
+    op_bytes_ = std::ssize(op.cbor);
+    DUNLIN_ASSIGN(const ChangeApplier::Outcome outcome,
+                  ChangeApplier(*store_, repeats_, self_).apply({.cbor = op.cbor}));
+    if (outcome != ChangeApplier::Outcome::applied)
+      return {Errc::malformed, "a repeated row does not fit its table"};
+    return Written{std::move(op), change->parts[0].rows.size(), self_.log.track};
+  }();
+  if (!written.ok() || !written->op) roll_back();
+  return written;
+}
+
 void Tables::set_ended(const LogId& log, Seq last) {
   if (!may_replace(self_, log)) return;
+  repeats_.look_again();
   ended_[log] = last;
   ended_bytes_.clear();
 }
@@ -377,7 +412,7 @@ Result<Applied> Tables::apply(const Author& author, std::uint64_t rollbacks,
 Result<void> Tables::apply_entries(const Author& author, std::span<const Entry> entries,
                                    LogCursor& cursor, Applied& applied) {
   IntervalSet& taken = cursor.taken;
-  ChangeApplier applier(*store_, author, self_.log.node);
+  ChangeApplier applier(*store_, repeats_, author, self_.log.node);
   for (const Entry& entry : entries) {
     if (applier.looked_at() >= kApplyRowsMax) {
       applied.more = true;

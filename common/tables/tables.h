@@ -11,6 +11,7 @@
 #include "common/core/codec/table_ops.h"
 #include "common/tables/access.h"
 #include "common/tables/guard.h"
+#include "common/tables/repeats.h"
 #include "common/tables/snapshot_writer.h"
 #include "common/tables/types.h"
 
@@ -49,7 +50,7 @@ class Tables {
   // Returns whether a new tables.db is still being populated from the logs. The flag persists
   // across restarts until finish_building() clears it.
   Result<bool> building();
-  Result<void> finish_building() { return store_->db().execute("DELETE FROM dunlin_building"); }
+  Result<void> finish_building();
 
   // Sets a callback that receives each transaction's events after the commit: row changes,
   // conflicts, schema additions and rejected remote changes.
@@ -114,6 +115,12 @@ class Tables {
   // Tells that a log of a former epoch or of a revoked node ends with entry `last`, and has no
   // branch that may still move. Snapshots then replace it too, if this node has the right.
   void set_ended(const LogId& log, Seq last);
+
+  // Writes again some of what an applied change has removed, although it is the later write
+  // (Repeats). Call it after apply() and at a start, until it returns no operation. Handle the
+  // result as for write().
+  Result<Written> repeat();
+  bool may_repeat() const { return repeats_.may_be_due(); }
 
   // Runs one step of log compaction, which replaces this node's logged changes with a snapshot. The
   // first steps measure the snapshot. Later steps write it, if `policy` finds that worthwhile.
@@ -202,6 +209,7 @@ class Tables {
   decltype(TablesOptions::is_stream) is_stream_;
   Guard guard_;
   std::unique_ptr<Store> store_;
+  Repeats repeats_;
   std::optional<storage::Transaction> transaction_;
   // By how many bytes the open transaction lets the log grow. The end of a snapshot shrinks it.
   std::int64_t op_bytes_ = 0;

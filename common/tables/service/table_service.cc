@@ -193,7 +193,7 @@ void TableService::warn(std::string_view name, const Error& error) {
 void TableService::run(const std::stop_token& stop) {
   next_rescan_ = steady_now() + kRescanEvery;
   while (!stop.stop_requested()) {
-    const Result<bool> more = apply();
+    const Result<bool> more = apply(stop);
     if (version_++ == 0) version_.notify_all();
     if (!more.ok() || !*more) note_problems(more);
     if (!more.ok()) {
@@ -219,7 +219,7 @@ void TableService::note_problems(const Result<bool>& applied) {
 }
 
 // Applies the next batch of logged changes to the tables. Returns false when nothing is left.
-Result<bool> TableService::apply() {
+Result<bool> TableService::apply(const std::stop_token& stop) {
   bool changed = false;
   {
     const std::lock_guard lock(mutex_);
@@ -228,13 +228,38 @@ Result<bool> TableService::apply() {
   if (!feed_) DUNLIN_TRY(open_feed());
   if (damage_) DUNLIN_TRY(feed_->begin_anew(*damage_));
   if (std::exchange(damage_, {}) || changed) DUNLIN_TRY(feed_->poll());
-  DUNLIN_ASSIGN(const bool more, feed_->step());
+  DUNLIN_ASSIGN(const bool applies, feed_->step());
+  DUNLIN_ASSIGN(const bool repeats, repeat(stop));
+  const bool more = applies || repeats;
   const std::lock_guard lock(mutex_);
   if (!more && !changed_ && caught_up_) {
     publish(*std::exchange(caught_up_, std::nullopt));
     if (!std::exchange(seeks_room_, true)) wrote_ = true;
   }
   return more;
+}
+
+// Logs what Tables::repeat() has, so that the next write sees those rows. Returns whether more may
+// follow.
+Result<bool> TableService::repeat(const std::stop_token& stop) {
+  constexpr int kChangesEachRound = 50;
+  if (!feed_->tables().may_repeat()) return false;
+  DUNLIN_TRY(feed_->complete_own(stop));
+  for (int i = 0; i < kChangesEachRound; ++i) {
+    const Result<tables::Written> written = feed_->tables().repeat();
+    if (written.ok() && !written->op) return false;
+    const Result<Seq> entry =
+        written.ok() ? append(*written, Purpose::repeat, stop) : written.error();
+    if (entry.ok()) continue;
+    if (entry.error().code == Errc::revoked) {
+      DUNLIN_TRY(open_feed());  // the node has switched to a new log
+      return true;
+    }
+    if (entry.error().code == Errc::corrupt) damage_ = entry.error();
+    if (entry.error().code != Errc::closed) warn("tables_behind", entry.error());
+    return false;
+  }
+  return true;
 }
 
 Result<void> TableService::open_feed() {

@@ -68,7 +68,8 @@ class TableService final : public SharedTables {
 
   // These functions run on the worker thread.
   void run(const std::stop_token& stop);
-  Result<bool> apply();
+  Result<bool> apply(const std::stop_token& stop);
+  Result<bool> repeat(const std::stop_token& stop);
   Result<void> open_feed();
   std::shared_ptr<Job> next_job(const std::stop_token& stop, bool busy);
   Result<Outcome> run_job(const Job& job, const std::stop_token& stop);

@@ -107,6 +107,8 @@ Result<void> SimTables::step() {
     DUNLIN_ASSIGN(more, feed_->step());
   }
   DUNLIN_TRY(feed_->complete_own({}));
+  DUNLIN_ASSIGN(const tables::Written repeated, feed_->tables().repeat());
+  if (repeated.op) append(repeated, [] {});
   // Write a snapshot of this node's table changes step by step. Sometimes stop early, so that
   // writes and faults happen while the snapshot is incomplete.
   while (compacts && feed_->is_built() && wrote_ && !acknowledged_ &&

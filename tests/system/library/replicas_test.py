@@ -31,6 +31,21 @@ def test_offline_edits_of_different_members_both_stay_and_a_removal_wins(rig, op
     assert a.documents("todo")["eggs"] == {"n": 12}
 
 
+def test_a_later_document_and_row_win_against_a_delete_that_their_writer_never_saw(rig, open_peer):
+    for name, count in (("a", 100), ("b", 7)):
+        with open_peer(name, online=False) as db:
+            db.execute(STOCK)
+            db.execute("INSERT INTO stock VALUES(1, ?, ?)", [name, count])
+            db.documents("notes")["gate"] = {"text": name, name: True}
+            if name == "a":
+                db.execute("DELETE FROM stock")
+                del db.documents("notes")["gate"]
+    (rig.folder / "b" / "peer").unlink()  # as after a reboot, so the total is in a former epoch
+    for db in (open_peer("a"), open_peer("b")):
+        rig.eventually(lambda: same("the documents", dict(db.documents("notes")), {"gate": {"text": "b", "b": True}}))
+        rig.eventually(lambda: same("the rows", db.query("SELECT * FROM stock").fetchall(), [(1, "b", 7)]))
+
+
 def test_a_program_sees_its_peers_and_the_command_line_sees_the_program(rig, open_peer):
     a = open_peer("a")
     with pytest.raises(TimeoutError, match="0 of 1 other peers"):

@@ -172,8 +172,9 @@ TEST(ChangeApplier, AFullDiskIsNoRefusal) {
     ASSERT_TRUE(db.query_integer("PRAGMA max_page_count = " + std::to_string(limit)).ok());
     const Result<storage::Transaction> transaction = storage::Transaction::begin(db);
     ASSERT_TRUE(transaction.ok());
+    Repeats repeats(**store, author);
     const Result<ChangeApplier::Outcome> outcome =
-        ChangeApplier(**store, author).apply({encode_change(change).cbor});
+        ChangeApplier(**store, repeats, author).apply({encode_change(change).cbor});
     if (outcome.ok()) {
       EXPECT_EQ(*outcome, ChangeApplier::Outcome::applied) << pages;
     } else {

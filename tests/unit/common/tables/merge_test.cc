@@ -29,7 +29,7 @@ struct ModelCell {
 // One row change in the reference model. `cells` maps these names to their new values:
 // - "a" and "b" are plain columns, and "m" is a column that keeps its maximum.
 // - "n<node>" is a node's share of a counter.
-// - "row" records whether the row exists.
+// - "row" records whether the row exists. For a delete, its value is the latest stamp that it saw.
 struct ModelOp {
   int key = 0;
   int generation = 0;
@@ -38,6 +38,7 @@ struct ModelOp {
 
 struct ModelTable {
   std::map<int, ModelOp> rows;
+  int self = 0;
 
   void join(const ModelOp& op) {
     ModelOp& row = rows[op.key];
@@ -45,6 +46,9 @@ struct ModelTable {
     if (op.generation > row.generation) row = {op.key, op.generation, {}};
     for (const auto& [name, cell] : op.cells) {
       const auto known = row.cells.find(name);
+      if (op.generation % 2 == 0 && known != row.cells.end() && known->second.stamp.node == self &&
+          cell.stamp.time <= latest(op.key))
+        continue;
       const bool wins =
           known == row.cells.end() ||
           (name == "m" && cell.value != known->second.value ? cell.value > known->second.value
@@ -55,7 +59,8 @@ struct ModelTable {
 
   std::int64_t latest(int key) {
     std::int64_t time = 0;
-    for (const auto& [name, cell] : rows[key].cells) time = std::max(time, cell.stamp.time);
+    for (const auto& [name, cell] : rows[key].cells)
+      time = std::max({time, cell.stamp.time, name == "row" ? cell.value : 0});
     return time;
   }
 
@@ -78,7 +83,7 @@ struct ModelTable {
 
 // A replica and its reference model. Entry i of the replica's log corresponds to ops[i].
 struct Pair {
-  explicit Pair(int n) : number(n), replica(static_cast<std::uint8_t>(n)) {}
+  explicit Pair(int n) : number(n), replica(static_cast<std::uint8_t>(n)), model{.self = n} {}
 
   int number;
   Replica replica;
@@ -120,7 +125,7 @@ struct Pair {
       }
     } else if (erase) {
       ++op.generation;
-      op.cells["row"] = {0, stamp};
+      op.cells["row"] = {model.latest(key), stamp};
       sql = "DELETE FROM t WHERE id = ?1 AND ?2 >= 0";
     } else if (what < 5) {
       const std::string column = draw(2) == 0 ? "a" : "b";
@@ -146,6 +151,8 @@ struct Pair {
       for (const auto& [name, cell] : row.cells) {
         if (cell.stamp.node == number) op.cells[name] = cell;
       }
+      if (row.generation % 2 == 0 && !op.cells.empty())
+        op.cells["row"] = {0, {model.latest(key), number}};
       if (!op.cells.empty()) all.push_back(op);
     }
     replica.compact();
