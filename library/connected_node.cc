@@ -63,7 +63,8 @@ Result<void> check_postable(const StreamSchema& schema, const Rows& rows) {
 
 class ConnectedNode final : public Backend {
  public:
-  explicit ConnectedNode(client::NodeClient node) : node_(std::move(node)) {}
+  ConnectedNode(client::NodeClient node, std::string socket)
+      : node_(std::move(node)), socket_(std::move(socket)) {}
 
   const client::NodeClient& node() override { return node_; }
   SharedTables& tables() override { return *tables_; }
@@ -72,13 +73,18 @@ class ConnectedNode final : public Backend {
   Result<void> flush() override {
     const std::uint64_t appends = appends_;
     if (flushed_ == appends) return {};
-    // A node that has stopped normally has stored them.
-    if (const auto sent =
-            node_.send({"POST", "/v1/readings", "", {{"Content-Type", "text/plain"}}});
-        !sent.ok() && sent.error().reason != client::kNotRunning)
-      return sent.error();
-    flushed_ = appends;
-    return {};
+    const auto sent = node_.send({"POST", "/v1/readings", "", {{"Content-Type", "text/plain"}}});
+    // A node that has stopped normally has stored them, and has removed its socket.
+    const bool stopped = !sent.ok() && sent.error().reason == client::kNotRunning &&
+                         ::access(socket_.c_str(), F_OK) != 0;
+    if (!sent.ok() && !stopped) return sent.error();
+    const std::lock_guard lock(journal_mutex_);
+    if (sent.ok()) note_journal(*sent);
+    if (sent.ok()) flushed_ = std::max<std::uint64_t>(flushed_, appends);
+    if (!std::exchange(lost_, false)) return {};
+    return {Errc::io,
+            "the node has started with another journal, and may have lost the readings that were "
+            "appended since the last flush"};
   }
 
   Result<SqlResult> query(const std::string& sql, const SqlValues& values) override {
@@ -116,8 +122,14 @@ class ConnectedNode final : public Backend {
     // The node refuses a field with the name of a tag only after it has stored that tag.
     const std::vector<std::string> former_tags = former_tags_in(readings);
     if (!former_tags.empty()) DUNLIN_TRY(flush());
-    DUNLIN_TRY(node_.send({"POST", "/v1/readings", std::move(body), {{"Dunlin-Flush", "false"}}}));
-    appends_ += 1;
+    DUNLIN_ASSIGN(
+        const client::Answer answer,
+        node_.send({"POST", "/v1/readings", std::move(body), {{"Dunlin-Flush", "false"}}}));
+    {
+      const std::lock_guard lock(journal_mutex_);
+      note_journal(answer);
+      appends_ += 1;
+    }
     // The node has accepted these fields, so later appends can skip the flush.
     const std::lock_guard lock(tags_mutex_);
     for (const std::string& name : former_tags)
@@ -141,6 +153,13 @@ class ConnectedNode final : public Backend {
   }
 
  private:
+  // Another journal lacks the readings that are not flushed yet. Needs journal_mutex_.
+  void note_journal(const client::Answer& answer) {
+    const auto header = answer.headers.find("dunlin-journal");
+    const std::string journal = header == answer.headers.end() ? "" : header->second;
+    if (std::exchange(journal_, journal) != journal && flushed_ != appends_) lost_ = true;
+  }
+
   // Returns the field names that earlier appends used as tags. Also records this append's tags.
   std::vector<std::string> former_tags_in(const nlohmann::json& readings) {
     const nlohmann::json tags = readings.value("tags", nlohmann::json::array());
@@ -159,8 +178,12 @@ class ConnectedNode final : public Backend {
   }
 
   const client::NodeClient node_;
+  const std::string socket_;
   const std::unique_ptr<SharedTables> tables_ = client::remote_tables(node_, "");
   std::atomic<std::uint64_t> appends_ = 0, flushed_ = 0;
+  std::mutex journal_mutex_;  // guards the next two, and changes of the two counts
+  std::string journal_;       // the node's, as of its last answer
+  bool lost_ = false;         // until a flush has said so
   std::mutex tags_mutex_;
   std::map<std::string, std::set<std::string>> tags_;  // by stream
 };
@@ -176,7 +199,8 @@ Result<std::unique_ptr<Backend>> connect_to(const std::string& data_dir, OnEvent
     const bool hidden = ::access(socket.c_str(), F_OK) != 0;
     if (hidden && (errno != EACCES || socket.starts_with("/var/lib/dunlin-"))) continue;
     DUNLIN_ASSIGN(client::Transport transport, client::local_transport(socket, name));
-    auto node = std::make_unique<ConnectedNode>(client::NodeClient(std::move(transport), name));
+    auto node =
+        std::make_unique<ConnectedNode>(client::NodeClient(std::move(transport), name), socket);
     const Result<void> subscribed = node->tables().on_event(on_event);
     if (subscribed.ok() || subscribed.error().reason == tables::kNoTables)
       return std::unique_ptr<Backend>(std::move(node));

@@ -219,7 +219,7 @@ bool Device::store_reports() {
     const Moment now = node::Node::now();
     const Result<void> done =
         node().append(fleet::report_schema(), fleet::report_row(unwritten_.front(), now.utc),
-                      !now.synchronised(), session_.get_token());
+                      {.provisional = !now.synchronised(), .flushes = true}, session_.get_token());
     if (!done.ok()) {
       telemetry::warn("report_not_stored", {{"error", done.error().message()}});
       return false;

@@ -6,6 +6,8 @@
 namespace dunlin {
 
 inline constexpr char kLogFile[] = "log.db";
+// A snapshot leaves out the files whose names begin with that of log.db.
+inline constexpr char kJournalSuffix[] = ".pending";
 inline constexpr char kTablesFile[] = "tables.db";
 inline constexpr char kTokensFile[] = "tokens.json";
 inline constexpr char kUsersFile[] = "users.json";

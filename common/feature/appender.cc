@@ -113,15 +113,13 @@ class OwnLog final : public Appender {
     for (int tries = 1;; ++tries) {
       const Result<void> flushed = database_.flush(std::chrono::seconds(2));
       if (flushed.ok() || flushed.error().code != Errc::timeout) return flushed;
-      if (!writable())
-        return Error{Errc::storage_full,
-                     "the disk is full or cannot be written; the readings wait in memory, and may "
-                     "still be stored",
-                     "outcome_unknown"};
+      if (!writable()) return node::Node::waits_in_memory();
       if (tries == kTries || stop_.stop_requested())
         return {Errc::timeout, "the readings are not on the disk yet, but may get there"};
     }
   }
+
+  std::uint64_t journal_id() const override { return node_.journal_id(); }
 
  private:
   Result<void> check_room_in(const TrackOptions& track) {
@@ -162,8 +160,12 @@ class OwnLog final : public Appender {
     }
     const std::size_t count = posted.rows.size();
     if (imports && count == 0) return count;
-    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), posted.provisional, stop_,
-                            imports ? posted.import : 0, posted.token));
+    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows),
+                            {.provisional = posted.provisional,
+                             .import = imports ? posted.import : 0,
+                             .token = posted.token,
+                             .flushes = posted.flushes},
+                            stop_));
     return count;
   }
 

@@ -21,6 +21,7 @@ struct PostedReadings {
   std::int64_t import = 0;  // if not 0, the id with which the log marks them (log/import_marks.h)
   std::uint64_t* uncertain = nullptr;  // for `skip_known`; see new_rows()
   std::string token = {};  // the name of the client's access token, whose quota they take
+  bool flushes = false;    // as in node::AppendOptions
 };
 
 // Stores the readings that clients post in the node's own log. Tests and fuzzers implement it
@@ -39,13 +40,15 @@ class Appender {
   virtual Result<void> check_tags(const PostedReadings& posted) = 0;
   // Returns `storage_full` if an import could push out readings that no gateway has yet.
   virtual Result<void> check_room() = 0;
-  // Returns how many readings were new. They are not durable yet. Errors: those of
+  // Returns how many readings were new. Only flush() saves them from a power cut. Errors: those of
   // LogDatabase::append(), `storage_full` at the token's quota, and `backpressure` while another
   // append is stuck.
   virtual Result<std::size_t> append(PostedReadings posted) = 0;
   // Waits until all appended readings are durable. Errors: `storage_full`, `timeout` after 20 s,
   // and `closed`. The readings may still reach the disk then.
   virtual Result<void> flush() = 0;
+  // Returns a number that changes if the node has lost readings that were not flushed.
+  virtual std::uint64_t journal_id() const { return 0; }
 };
 
 // `on_readings` may be empty. It sees the readings before they are stored. All references

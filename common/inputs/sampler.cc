@@ -362,8 +362,9 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
     observe(schema, rows, provisional);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, provisional));
     return append_what_fits(schema, rows, dropped, [&](const StreamSchema& fitting, Rows kept) {
-      return provisional ? node.append(fitting, std::move(kept), true, stop_.get_token())
-                         : database.append(fitting, std::move(kept), stop_.get_token());
+      return provisional
+                 ? node.append(fitting, std::move(kept), {.provisional = true}, stop_.get_token())
+                 : database.append(fitting, std::move(kept), stop_.get_token());
     });
   };
   DUNLIN_TRY(store(schema, rows, write));

@@ -1,6 +1,6 @@
 dunlin_library(node
   SOURCES
-    disk_queue.cc mailbox.cc new_rows.cc node.cc topics.cc
+    disk_queue.cc journal.cc journal_records.cc mailbox.cc new_rows.cc node.cc topics.cc
   COLD
     assessed_reader.cc broker_link.cc completeness.cc control_channel.cc disk.cc interest.cc
     known_servers.cc link_problems.cc local_socket.cc log_database.cc missing_readings.cc muted.cc

@@ -332,6 +332,8 @@ void bound_storage(const LogDatabaseOptions& options, storage::LogStore::Options
   if (bound > 0)
     node.disk.check_bytes = std::clamp<std::uint64_t>(bound / 64, 16 * 1024, node.disk.check_bytes);
 
+  if (bound > 0)
+    node.journal.bytes_max = std::min<std::uint64_t>(share / 2, node.journal.bytes_max);
   node.replica.receiver.tables = {options.table_quota, bound / 2};
 
   // Retention by age deletes whole segments, so a segment may span only a fraction of age_max.
@@ -542,6 +544,7 @@ Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions option
   storage::LogStore::Options file = file_options(options, impl->path);
   DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
   bound_storage(options, file, node);
+  node.journal.replays_copies = !in_group && options.broker_url.empty();
   if (options.role == Role::agent) file.signer = impl->key.get();
   std::unique_ptr<Transport> transport;
   if (in_group) {
@@ -604,7 +607,7 @@ Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions option
 
 Result<void> LogDatabase::append(const StreamSchema& schema, Rows rows, std::stop_token stop) {
   DUNLIN_TRY(check_cells(schema, rows));
-  return impl_->node->append(schema, std::move(rows), false, std::move(stop));
+  return impl_->node->append(schema, std::move(rows), {}, stop);
 }
 
 Result<void> LogDatabase::append_since_boot(const StreamSchema& schema, Rows rows,
@@ -614,7 +617,7 @@ Result<void> LogDatabase::append_since_boot(const StreamSchema& schema, Rows row
   const UtcMicros booted = now.utc - now.mono.time_since_epoch().count();
   for (std::size_t row = 0; row < rows.size(); ++row)
     rows.set_time(row, saturating_add(rows.time(row), booted));
-  return impl_->node->append(schema, std::move(rows), !now.synchronised(), std::move(stop));
+  return impl_->node->append(schema, std::move(rows), {.provisional = !now.synchronised()}, stop);
 }
 
 Result<std::size_t> LogDatabase::append_new(const StreamSchema& schema, Rows rows,

@@ -53,10 +53,10 @@ class LogDatabase {
   ~LogDatabase();
 
   // Appends readings; each row has one cell per schema field. Creates the stream, adds fields and
-  // widens types as needed. Readings become durable at the next automatic or explicit flush. Blocks
-  // while the disk cannot keep up; `stop` cancels the wait.
-  // On invalid_argument, too_large or storage_full, nothing was appended. On `closed` (cancelled
-  // through `stop`), the readings may or may not have been appended.
+  // widens types as needed. The readings then survive the end of the process, and after the next
+  // flush also a power cut. Blocks while the disk cannot keep up; `stop` cancels the wait.
+  // On `closed` or the reason `outcome_unknown`, the readings may or may not have been appended.
+  // On other errors, nothing was appended.
   Result<void> append(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
   // Like append(), but times are microseconds of std::chrono::steady_clock. Use it for live
   // readings on a board without a clock battery: Dunlin corrects their times once it knows better.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/data_files.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/utf8.h"
@@ -127,6 +128,10 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
                                           std::unique_ptr<Transport> transport, Signer& signer,
                                           Verifier& verifier, std::unique_ptr<Verifier> ahead) {
   DUNLIN_ASSIGN(storage::Contents contents, store.load());
+  std::vector<Append> unstored;
+  DUNLIN_ASSIGN(std::unique_ptr<Journal> journal,
+                Journal::open(store.options().path + kJournalSuffix, options.journal, signer.node(),
+                              contents, unstored));
   const process_clock::Boot boot =
       process_clock::start(options.replica.role == Role::gateway,
                            static_cast<UtcMicros>(contents.own_hlc.millis()) * 1000);
@@ -146,6 +151,7 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
 
   std::unique_ptr<Node> node(
       new Node(std::move(options), std::move(transport), signer, verifier, std::move(ahead)));
+  node->journal_ = std::move(journal);
   node->disk_ = std::make_unique<Disk>(
       node->options_.disk, std::move(store), verifier, [n = node.get()](Input input) {
         // A client may wait for this write, so save the switch to the loop if that is idle.
@@ -164,6 +170,7 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
     n->carry_out(moment);
   });
   node->thread_ = std::thread([n = node.get()] { n->run(); });
+  if (!unstored.empty()) node->replay(std::move(unstored));
   if (node->transport_ != nullptr) {
     const ReplicaOptions& replica = node->options_.replica;
     Will will{
@@ -172,6 +179,25 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
     DUNLIN_TRY(node->transport_->start(*node, node->all_subscriptions(), std::move(will)));
   }
   return node;
+}
+
+// Waits for the commit, so that the first query and the inputs' search for copies see the readings.
+void Node::replay(std::vector<Append> appends) {
+  std::size_t readings = 0;
+  {
+    const std::lock_guard lock(mutex_);
+    for (Append& append : appends) {
+      append.ticket = ++last_ticket_;
+      readings += append.rows.size();
+    }
+  }
+  telemetry::info("journal_replayed", {{"readings", readings}});
+  (void)ask([&](const Moment& now) {
+    for (Append& append : appends) parked_.push_back({std::move(append)});
+    retry_parked(now);
+    return true;
+  });
+  (void)await_commit({});
 }
 
 Node::~Node() {
@@ -191,7 +217,7 @@ void Node::stop() {
   if (const Result<void> flushed = flush(kStopFlush); !flushed.ok())
     telemetry::error("readings_not_stored",
                      {{"error", flushed.error().message()},
-                      {"next", "the latest readings may be lost; check the disk"}});
+                      {"next", "check the disk; the next start stores what the journal has"}});
   // Another short program may wait for our Ack.
   if (options_.replica.in_group) {
     (void)ask([&](const Moment& now) {
@@ -211,6 +237,7 @@ void Node::stop() {
   durable_changed_.notify_all();
   thread_.join();
   disk_->stop();
+  journal_->close();
 }
 
 // ---- callers ----
@@ -243,17 +270,18 @@ void Node::run_or_post(std::unique_lock<std::mutex> lock, Task task) {
   wake_.notify_one();
 }
 
-Result<void> Node::append(StreamSchema schema, Rows rows, bool provisional, std::stop_token stop,
-                          std::int64_t import, std::string token) {
-  auto result = std::make_shared<std::promise<Result<void>>>();
-  std::future<Result<void>> done = result->get_future();
+Result<void> Node::append(StreamSchema schema, Rows rows, AppendOptions options,
+                          const std::stop_token& stop) {
+  auto result = std::make_shared<std::promise<Result<bool>>>();
+  std::future<Result<bool>> done = result->get_future();
+  const bool needs_journal = !options.flushes && !rows.empty() && rows.source().empty();
   // Callers block until their batch is accepted, so at most one batch per thread is queued.
   auto append =
-      std::make_shared<Append>(Append{std::move(schema), std::move(rows), provisional, 0});
-  append->import = import;
-  append->token = std::move(token);
-  const Task take = [this, append, result](const Moment& now) {
-    parked_.push_back({std::move(*append), result});
+      std::make_shared<Append>(Append{std::move(schema), std::move(rows), options.provisional, 0});
+  append->import = options.import;
+  append->token = std::move(options.token);
+  const Task take = [this, append, needs_journal, result](const Moment& now) {
+    parked_.push_back({std::move(*append), needs_journal, result});
     retry_parked(now);
   };
   {
@@ -270,7 +298,27 @@ Result<void> Node::append(StreamSchema schema, Rows rows, bool provisional, std:
     if (done.wait_for(std::chrono::milliseconds(100)) == std::future_status::ready) break;
     return {Errc::closed, "the node stopped while it waited for the disk"};
   }
-  return done.get();
+  DUNLIN_ASSIGN(const bool needs_commit, done.get());
+  return needs_commit ? await_commit(stop) : Result<void>();
+}
+
+Result<void> Node::await_commit(const std::stop_token& stop) {
+  // A full agent first deletes old readings, and then repeats the write.
+  constexpr int kTriesOnFullDisk = 20;
+  for (int tries = 1;; ++tries) {
+    const Result<void> flushed = flush(std::chrono::milliseconds(100));
+    if (flushed.ok() || flushed.error().code != Errc::timeout) return flushed;
+    if (stop.stop_requested())
+      return {Errc::closed, "the node stopped while it waited for the disk"};
+    if (tries >= kTriesOnFullDisk && !disk_->state().writable) return waits_in_memory();
+  }
+}
+
+Error Node::waits_in_memory() {
+  return {Errc::storage_full,
+          "the disk is full or cannot be written; the readings wait in memory, and may still be "
+          "stored",
+          kOutcomeUnknown};
 }
 
 void Node::count_refused(std::uint64_t readings) {
@@ -749,7 +797,9 @@ void Node::run() {
     if (std::exchange(last_clock, clock) != clock || (deadline && *deadline <= moment.mono))
       step(moment, DeadlinePassed{});
   }
-  for (Parked& parked : parked_) parked.result->set_value({Errc::closed, "the node is stopping"});
+  for (Parked& parked : parked_) {
+    if (parked.result) parked.result->set_value({Errc::closed, "the node is stopping"});
+  }
   parked_.clear();
   if (import_) import_->set_value({Errc::closed, "the node is stopping"});
   if (change_) change_->set_value({Errc::closed, "the node is stopping"});
@@ -785,6 +835,8 @@ void Node::read_messages() {
 void Node::step(const Moment& now, Input input) {
   const auto* read = std::get_if<ReadFinished>(&input);
   if (read != nullptr && read->token == bulk_reading_) bulk_reading_.reset();
+  if (const auto* written = std::get_if<WriteFinished>(&input))
+    journal_->on_write_finished(*written);
   // Any input except a message from another node may free buffer space. After such an input, retry
   // the appends that are waiting for space.
   const bool frees = !std::holds_alternative<Received>(input);
@@ -797,10 +849,18 @@ void Node::step(const Moment& now, Input input) {
 // Retries blocked appends in order, stopping at the first that still hits backpressure.
 void Node::retry_parked(const Moment& now) {
   while (!parked_.empty()) {
-    const Result<void> result = replica_.step(now, parked_.front().append);
+    auto& [append, needs_journal, result] = parked_.front();
+    if (needs_journal) append.first_row = journal_->next_row();
+    const Result<void> taken = replica_.step(now, append);
+    const bool needs_commit =
+        taken.ok() && needs_journal && !journal_->add(append, options_.replica.origin.boot);
     carry_out(now);
-    if (!result.ok() && result.error().code == Errc::backpressure) return;
-    parked_.front().result->set_value(result);
+    if (!taken.ok() && taken.error().code == Errc::backpressure) return;
+    if (result) {
+      result->set_value(taken.ok() ? Result<bool>(needs_commit) : taken.error());
+    } else if (!taken.ok()) {
+      journal_->refused(append, taken.error());
+    }
     parked_.pop_front();
     if (flush_wanted_ && parked_.empty()) {
       flush_wanted_ = false;
@@ -853,7 +913,10 @@ void Node::carry_out(const Moment& now) {
       if (bulk_reads_.size() == kBulkReadsMax) bulk_reads_.pop_front();
       bulk_reads_.push_back(*read);
     } else {
-      if (const auto* write = std::get_if<Write>(&*output)) note_own_readings(*write);
+      if (const auto* write = std::get_if<Write>(&*output)) {
+        note_own_readings(*write);
+        journal_->on_write(*write);
+      }
       disk_->submit(std::move(*output));
     }
   }

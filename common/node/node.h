@@ -17,6 +17,7 @@
 #include "common/node/change_log.h"
 #include "common/node/control_channel.h"
 #include "common/node/disk.h"
+#include "common/node/journal.h"
 #include "common/node/known_servers.h"
 #include "common/node/mailbox.h"
 #include "common/node/muted.h"
@@ -29,6 +30,9 @@ class LogDatabase;
 
 namespace dunlin::node {
 
+// The reason of an error after which readings wait in memory, and may still be stored.
+inline constexpr char kOutcomeUnknown[] = "outcome_unknown";
+
 struct NodeOptions {
   std::string fleet;
   bool broker_exposed = false;  // the link is unencrypted and leaves this machine
@@ -40,10 +44,19 @@ struct NodeOptions {
   std::function<group::State()> group_state = {};
   replication::ReplicaOptions replica;
   DiskOptions disk;
+  JournalOptions journal;
   // Capacity of the incoming message queue. Requested backlog has a second queue of half this size.
   std::size_t mailbox_bytes_max = 16 * 1024 * 1024;
   Duration muted_for =
       std::chrono::minutes(1);  // how long a flooding sender is ignored (see Muted)
+};
+
+struct AppendOptions {
+  bool provisional = false;  // these three as in replication::Append
+  std::int64_t import = 0;
+  std::string token = {};
+  // The caller calls flush() before it confirms the readings to anybody, so they need no journal.
+  bool flushes = false;
 };
 
 // Connects a Replica, the replication state machine, to the real clock, storage and network. All
@@ -66,11 +79,13 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // on the parts that a feature needs.
   static Node& of(LogDatabase& database);
 
-  // Appends readings to the log. Returns once they are buffered in memory; flush() makes them
-  // durable. Blocks if the disk cannot keep up. Returns the errors of replication::Append, or
-  // `closed` if the node has stopped.
-  Result<void> append(StreamSchema schema, Rows rows, bool provisional, std::stop_token stop = {},
-                      std::int64_t import = 0, std::string token = {});
+  // Appends readings to the log. Returns once they survive the end of the process; flush() makes
+  // them survive a power cut. Rows with a source need no journal, because their caller reads them
+  // again. Blocks if the disk cannot keep up. Returns the errors of replication::Append, `closed`
+  // if the node has stopped, and `storage_full` with the reason kOutcomeUnknown.
+  Result<void> append(StreamSchema schema, Rows rows, AppendOptions options = {},
+                      const std::stop_token& stop = {});
+  std::uint64_t journal_id() const { return journal_->id(); }  // see Journal::id()
   // Adds to the count of invalid input readings shown in the node's status. Never blocks.
   void count_refused(std::uint64_t readings);
   // See Origin::admits(). Blocks on the event loop.
@@ -81,6 +96,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void excuse_silence(std::string stream);
   // Blocks until all previously appended readings are durable.
   Result<void> flush(std::chrono::milliseconds timeout);
+  static Error waits_in_memory();  // the error with the reason kOutcomeUnknown
   // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
   bool delivered(Track track);
   // Passes an operator's order to an agent. Blocks on the event loop. report() shows the link.
@@ -136,7 +152,9 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   using Task = Mailbox::Task;
   struct Parked {
     replication::Append append;
-    std::shared_ptr<std::promise<Result<void>>> result;
+    bool needs_journal = false;
+    // Gets whether the caller must wait for the commit. Null for an append from the journal.
+    std::shared_ptr<std::promise<Result<bool>>> result = {};
   };
 
   Node(NodeOptions options, std::unique_ptr<Transport> transport, Signer& signer,
@@ -146,6 +164,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void on_disconnected(const Error& reason) override;
   void on_message(std::string_view topic, ByteView payload, bool retained) override;
 
+  void replay(std::vector<replication::Append> appends);
+  Result<void> await_commit(const std::stop_token& stop);
   void post(Task task);
   void note_own_readings(const replication::Write& write);
   void run_or_post(std::unique_lock<std::mutex> lock, Task task);
@@ -185,6 +205,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::unique_ptr<Transport> transport_;
   ControlChannel control_channel_;
   std::unique_ptr<Disk> disk_;
+  std::unique_ptr<Journal> journal_;  // belongs to the event loop
 
   std::mutex stop_mutex_;
   // The thread that runs the replica holds this mutex; see run_or_post(). Lock it before mutex_.

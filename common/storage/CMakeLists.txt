@@ -1,7 +1,7 @@
 dunlin_library(storage CORE
   SOURCES
-    arrivals.cc compaction.cc compactor.cc history.cc history_records.cc log_store.cc page_checksums.cc
-    regexp.cc row_values.cc sqlite.cc
+    arrivals.cc compaction.cc compactor.cc history.cc history_records.cc log_store.cc mapped_records.cc
+    page_checksums.cc regexp.cc row_values.cc sqlite.cc
   COLD
     anchors.cc backup.cc branch.cc expired.cc file_version.cc forget.cc forks.cc heap_watch.cc load.cc
     log_file.cc meta.cc open.cc page_file.cc presence.cc quarantine.cc remains.cc repair.cc rollbacks.cc

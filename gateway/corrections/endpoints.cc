@@ -328,7 +328,8 @@ Result<json> attach_copy(feature::Appender& appender, query::Reader& reader,
       corrections::copy_history(reader, wanted, plan, [&](Rows rows) -> Result<void> {
         DUNLIN_TRY(appender.append({.schema = plan.schema,
                                     .rows = std::move(rows),
-                                    .import = number_from<std::int64_t>(id, 16).value_or(0)}));
+                                    .import = number_from<std::int64_t>(id, 16).value_or(0),
+                                    .flushes = true}));
         return {};
       });
   if (copied.ok()) copied = appender.flush();

@@ -243,6 +243,7 @@ Result<std::size_t> PostedBody::hand_to_log(feature::PostedReadings posted) {
   const std::size_t rows = posted.rows.size();
   for (const UtcMicros time : posted.rows.times()) counts_.times.extend({time, time});
   const bool hides = posted.skip_known && !options_.may_read;
+  posted.flushes = options_.flushes;
   DUNLIN_ASSIGN(const std::size_t stored, appender_.append(std::move(posted)));
   if (!hides) return stored;
   counts_.includes_known = true;

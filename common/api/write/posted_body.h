@@ -29,6 +29,7 @@ class PostedBody final : private inputs::InputSink {
     decltype(http::Request::query) json_settings = {};  // the keys of an [[input]], and `stream`
     std::int64_t import = 0;                            // as in PostedReadings
     std::string token = {};                             // as in PostedReadings
+    bool flushes = true;                                // as in PostedReadings
     bool may_read = true;  // else the counts must not tell which readings the log had
   };
   struct Refusal {

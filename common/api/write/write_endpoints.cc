@@ -242,6 +242,7 @@ http::Response WriteEndpoints::receive(const Sender& sender, const http::Request
   const std::string encoding = lower(request.header("content-encoding"));
   options.token = writing_token(request);
   options.may_read = request.may_read;
+  options.flushes = sender.flushes;
   options.gzip = encoding == "gzip";
   if (!options.gzip && !encoding.empty() && encoding != "identity")
     return fail(415, "send the body uncompressed, or with Content-Encoding: gzip");
@@ -274,6 +275,7 @@ http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& bo
     for (const auto& [line, error] : counts.errors)
       answer["errors"].push_back({{"line", line}, {"error", error}});
     response.body = answer.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
+    response.headers.push_back({"Dunlin-Journal", std::to_string(context_.appender->journal_id())});
   } else if (counts.refused == 0) {
     response = as_influxdb(204);
   } else {

@@ -46,6 +46,11 @@ struct Append {
   Instant since = {};       // when the caller submitted the readings; 0: now
   std::int64_t import = 0;  // if not 0, the id of an import (log/import_marks.h); needs UTC
   std::string token = {};   // as in Define
+  std::optional<std::uint64_t> boot = {};  // that of provisional times; by default the present one
+  // If not 0, the rows have consecutive numbers from this one on, by which a Write names them.
+  Seq first_row = 0;
+
+  Interval row_numbers() const { return {first_row, first_row + rows.size() - 1}; }
 };
 // A change of the shared tables (docs/internals/tables.md). It is valid only in `log`, because it
 // stores a counter column as the running total of all increments made in that log.
@@ -141,6 +146,7 @@ using Input = std::variant<Append, Change, Flush, LinkUp, LinkDown, Received, Wr
 struct Write : Changes {
   Token token = 0;
   Lane lane = Lane::live;
+  IntervalSet rows = {};  // the numbered rows of appends that this write stores
 };
 // Asks storage for the segments that overlap `interval`, newest first.
 struct Read {

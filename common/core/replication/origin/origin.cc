@@ -347,9 +347,10 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     const StreamSchema marks = import_marks_schema();
     DUNLIN_TRY(take(now, {marks, Rows(marks.fields.size())}));
   }
-  DUNLIN_TRY(
-      buffer(now, append, track, append.provisional ? std::optional(options_.boot) : std::nullopt));
-  has_provisional_ = has_provisional_ || append.provisional;
+  const std::optional<std::uint64_t> boot =
+      append.provisional ? std::optional(append.boot.value_or(options_.boot)) : std::nullopt;
+  DUNLIN_TRY(buffer(now, append, track, boot));
+  has_provisional_ = has_provisional_ || boot == options_.boot;
   c_.stats.readings_appended += append.rows.size();
   if (append.rows.empty()) report_durable();
   start_write(now);
@@ -510,9 +511,17 @@ void Origin::add_rows(const Moment& now, const Append& append, const RowRun& run
   const std::size_t readings_max = std::min<std::size_t>(
       home.policy.flush_readings, append.import != 0 ? kEntryReadingsMax - 1 : SIZE_MAX);
   Samples* samples = nullptr;
+  std::size_t numbered = run.begin;
+  const auto number_rows_before = [&](std::size_t end) {
+    const Seq offset = append.first_row + run.origin - run.begin;
+    if (append.first_row != 0 && numbered < end)
+      track.pending_rows.insert({offset + numbered, offset + end - 1});
+    numbered = end;
+  };
   for (std::size_t row = run.begin; row < run.end; ++row) {
     const std::size_t bytes = run.sizes[row];
     if (track.pending_bytes + bytes + kSamplesOverhead > kEntryOpsBytesMax) {
+      number_rows_before(row);
       cut_pending(now, track);
       samples = nullptr;
     }
@@ -525,10 +534,12 @@ void Origin::add_rows(const Moment& now, const Append& append, const RowRun& run
     track.pending_bytes += bytes;
     unwritten_bytes_ += bytes;
     if (track.pending_readings >= readings_max || track.pending_bytes >= home.policy.flush_bytes) {
+      number_rows_before(row + 1);
       cut_pending(now, track);
       samples = nullptr;
     }
   }
+  number_rows_before(run.end);
   const Instant due =
       (append.since == Instant{} ? now.mono : append.since) + home.policy.flush_interval;
   if (track.pending_readings > 0) track.flush_at = std::min(due, track.flush_at.value_or(due));
@@ -590,6 +601,7 @@ void Origin::cut_pending(const Moment& now, OwnTrack& track) {
   track.pending_bytes = 0;
   if (track.cut_ticket == 0) track.cut_ticket = track.pending_ticket;
   track.pending_ticket = 0;
+  track.cut_rows.insert(std::exchange(track.pending_rows, {}));
   cut_entry(now, track, std::move(ops));
 }
 
@@ -675,6 +687,7 @@ void Origin::take_cut(OwnTrack& track, OwnWrite& write) {
     write.first_ticket = track.cut_ticket;
   }
   track.cut_ticket = 0;
+  write.rows.insert(std::exchange(track.cut_rows, {}));
   if (track.cut_due) write.due = std::min(*track.cut_due, write.due.value_or(*track.cut_due));
   track.cut_due.reset();
 }
@@ -771,6 +784,7 @@ void Origin::emit(const OwnWrite& write) {
              .epoch = write.epoch,
              .link = write.link},
             write.token};
+  out.rows = write.rows;
   for (const SegmentRecord& segment : write.segments) uplink_.written(segment.info);
   if (acks_due_) {
     // Store each log's set of acknowledged entries even if it is empty, because a gateway may have

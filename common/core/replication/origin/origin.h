@@ -128,9 +128,10 @@ class Origin {
     Chain cut;                  // entries that storage does not have yet
     Ticket pending_ticket = 0;  // id of the oldest append that is still buffered; 0: none
     Ticket cut_ticket = 0;      // id of the oldest append whose entry waits for a write; 0: none
-    std::optional<Instant> cut_due;  // when the oldest unwritten entry should be written
-    bool trimming = false;           // waiting for storage to list entries to delete
-    bool refusing = false;           // storage is full and no entry may be deleted
+    IntervalSet pending_rows, cut_rows;  // by their numbers; see Append::first_row
+    std::optional<Instant> cut_due;      // when the oldest unwritten entry should be written
+    bool trimming = false;               // waiting for storage to list entries to delete
+    bool refusing = false;               // storage is full and no entry may be deleted
     // The overflow policy drop_alternate thins out a log by deleting every other range of entries.
     // This counts the ranges that the current pass over the log has kept.
     std::uint64_t thinned = 0;
@@ -149,6 +150,7 @@ class Origin {
     std::vector<ReadSource> sources;
     std::optional<Epoch> epoch;
     std::optional<Bytes> link;
+    IntervalSet rows;               // as in Write
     std::uint64_t entries_cut = 0;  // when the write began
     std::size_t canonical_bytes = 0;
     Ticket first_ticket = 0;     // id of the oldest append that this write stores; 0: none

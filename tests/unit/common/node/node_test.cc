@@ -151,7 +151,7 @@ class NodeTest : public testing::Test {
     return "cell/inbox/" + peer.node().to_string() + "/" + key_->node().to_string();
   }
   Result<void> append(std::int64_t first, std::int64_t last, std::stop_token stop = {}) {
-    return node_->append(kNumbers, numbers(first, last), false, std::move(stop));
+    return node_->append(kNumbers, numbers(first, last), {}, stop);
   }
   std::vector<std::int64_t> stored() const {
     std::vector<std::int64_t> found;
@@ -708,7 +708,7 @@ TEST_F(NodeTest, SaysThatAStreamHasNoRoomForItsLabels) {
   for (int i = 0; i < 16; ++i) field.states.push_back({std::to_string(i), std::string(32, 'x')});
   StreamSchema schema{"doors", {}};
   for (int i = 0; i < 200; ++i) schema.fields.emplace_back(field).name = std::to_string(i);
-  ASSERT_TRUE(node_->append(schema, Rows(200), false, {}).ok());
+  ASSERT_TRUE(node_->append(schema, Rows(200)).ok());
   ASSERT_TRUE(eventually([&] { return node_->report().problems.size() == 1; }));
   EXPECT_EQ(node_->report().problems[0].code, "readings_refused");
 }
