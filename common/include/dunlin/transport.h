@@ -32,6 +32,15 @@ class TransportEvents {
   virtual void on_connected() = 0;
   virtual void on_disconnected(const Error& reason) = 0;
   virtual void on_message(std::string_view topic, ByteView payload, bool retained) = 0;
+
+  struct Packet {
+    std::uint16_t id = 0;   // chosen by the broker; 0 for QoS 0
+    bool repeated = false;  // the broker has sent this packet before, perhaps in vain
+  };
+  // MQTT calls this in place of on_message(), and acknowledges the packet afterwards.
+  virtual void on_packet(std::string_view topic, ByteView payload, bool retained, Packet) {
+    on_message(topic, payload, retained);
+  }
 };
 
 struct TransportOptions {

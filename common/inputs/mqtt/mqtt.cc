@@ -11,6 +11,7 @@
 #include <sstream>
 
 #include "common/base/backoff.h"
+#include "common/base/data_files.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
@@ -22,6 +23,7 @@
 #include "common/inputs/intake.h"
 #include "common/inputs/mqtt/announcements.h"
 #include "common/inputs/mqtt/first_tags.h"
+#include "common/inputs/mqtt/inbox.h"
 #include "common/inputs/mqtt/last_payloads.h"
 #include "common/inputs/mqtt/topic_survey.h"
 #include "common/inputs/name_pattern.h"
@@ -45,7 +47,7 @@ constexpr char kFieldLevel[] = "_field";
 constexpr int kRecentFileVersion = 1;
 constexpr std::chrono::minutes kHarmlessOutage{1};
 // A broker may deliver a reading before the retained announcement that gives its unit.
-// Each topic waits only once, because a crash loses the waiting messages.
+// Each topic waits only once, because most topics have none.
 constexpr std::chrono::seconds kAnnouncementWait{3};
 constexpr std::size_t kUnannouncedMax = 4096;  // further topics wait each time
 constexpr std::size_t kHeldMessagesMax = 1000, kHeldBytesMax = 1 << 20;
@@ -64,6 +66,8 @@ struct Message {
   std::chrono::steady_clock::time_point held_until =
       std::chrono::steady_clock::now() + kAnnouncementWait;
   std::optional<FirstTags::Device> device = {};  // the owner of the topic at the arrival
+  std::uint64_t number = 0;                      // in the Inbox; 0 if it is not there
+  bool replayed = false;                         // an earlier run has received it
 };
 
 std::vector<std::string_view> levels_of(std::string_view topic) {
@@ -114,8 +118,9 @@ class Mailbox final : public TransportEvents {
  public:
   using Wanted = std::function<bool(std::string_view topic, bool retained)>;
   // `outage` says for how long the input has been away from the broker already.
-  Mailbox(InputSink& sink, Duration outage, Wanted wanted)
+  Mailbox(InputSink& sink, Inbox& inbox, Duration outage, Wanted wanted)
       : sink_(sink),
+        inbox_(inbox),
         wanted_(std::move(wanted)),
         away_since_(std::chrono::steady_clock::now() - outage) {}
 
@@ -133,7 +138,11 @@ class Mailbox final : public TransportEvents {
     filled_.notify_one();
   }
   void on_message(std::string_view topic, ByteView payload, bool retained) override {
+    on_packet(topic, payload, retained, {});
+  }
+  void on_packet(std::string_view topic, ByteView payload, bool retained, Packet packet) override {
     if (!wanted_(topic, retained)) return;
+    if (packet.repeated && inbox_.knows(packet.id, topic, payload)) return;
     const Stamp stamp = sink_.now();
     const std::lock_guard lock(mutex_);
     if (messages_.size() >= kQueueMessagesMax || bytes_ + payload.size() > kQueueBytesMax) {
@@ -145,6 +154,9 @@ class Mailbox final : public TransportEvents {
                            std::chrono::steady_clock::now() > *away_since_ + kHarmlessOutage;
       messages_.push_back(
           {std::string(topic), std::string(as_text(payload)), stamp, retained, delayed});
+      // The next subscription brings a retained message again.
+      if (packet.id != 0 && !retained && payload.size() <= kPayloadBytesMax)
+        messages_.back().number = inbox_.add(packet.id, topic, payload, stamp);
     }
     filled_.notify_one();
   }
@@ -170,6 +182,7 @@ class Mailbox final : public TransportEvents {
 
  private:
   InputSink& sink_;
+  Inbox& inbox_;
   const Wanted wanted_;
   std::mutex mutex_;
   std::optional<std::chrono::steady_clock::time_point> away_since_;
@@ -272,7 +285,12 @@ class MqttInput final : public Input {
     in_flight_ = restore_recent() ? 0 : kInFlightMax;
     save_recent(false, sink);
     flushed_ = false;
-    Mailbox mailbox(sink, outage, [&](std::string_view topic, bool retained) {
+    if (remembers && !trial_) {
+      DUNLIN_TRY(replay(log_file_in(home.folder) + ".mqtt-" +
+                            std::to_string(short_hash(link.url + link.client_id)),
+                        sink));
+    }
+    Mailbox mailbox(sink, inbox_, outage, [&](std::string_view topic, bool retained) {
       if (options_.announcements.arrive_on(topic)) return true;
       if (is_ignored(topic)) return false;
       if (retained && !options_.retained) sink.may_be_quiet(kKnownSensorQuiet);
@@ -284,6 +302,7 @@ class MqttInput final : public Input {
     transport->stop(true);
     // The broker does not send again what it has delivered, so store the rest of the queue, too.
     if (state.ok()) state = store(mailbox.take(stop), true, sink);
+    inbox_.close();
     if (state.ok()) save_recent(true, sink);
     // position() waits until the readings are on the disk.
     if (state.ok() && remembers && !last_payloads_.empty() && sink.position(file).ok()) {
@@ -315,7 +334,7 @@ class MqttInput final : public Input {
   }
 
  private:
-  enum class Repeated { no, retained, perhaps };
+  enum class Repeated { no, kept, perhaps };  // `kept` by the broker or by the inbox
 
   // Returns whether `filter` is needless. A broker may send a message once for each subscription.
   static bool covers(const TopicPattern& pattern, const std::string& filter) {
@@ -330,6 +349,25 @@ class MqttInput final : public Input {
     if (error) return {};
     return std::chrono::abs(std::chrono::duration_cast<Duration>(
         std::filesystem::file_time_type::clock::now() - saved));
+  }
+
+  // Stores the messages that the last run has acknowledged. The log may have some of them.
+  Result<void> replay(const std::string& file, InputSink& sink) {
+    inbox_.close();
+    held_.clear();
+    Result<std::vector<Inbox::Message>> left = inbox_.open(file);
+    if (!left.ok()) sink.report(file, left.error());
+    if (!left.ok() || left->empty()) return {};
+    Mailbox::Content content;
+    for (Inbox::Message& each : *left) {
+      // A provisional time may belong to another boot.
+      content.messages.push_back({.topic = std::move(each.topic),
+                                  .payload = std::move(each.payload),
+                                  .stamp = each.stamp.provisional ? sink.now() : each.stamp,
+                                  .number = each.number,
+                                  .replayed = true});
+    }
+    return store(std::move(content), false, sink);
   }
 
   // Returns whether the file has all messages up to the end of the last run.
@@ -536,14 +574,20 @@ class MqttInput final : public Input {
                    count_of(content.lost, "message was", "messages were") +
                        " lost, because messages arrived faster than the log can store them"});
     }
+    std::vector<std::uint64_t> done;
+    for (const Message& message : content.messages) {
+      if (options_.announcements.arrive_on(message.topic)) done.push_back(message.number);
+    }
     for (const Message& message : release(std::move(content.messages), stopping, sink)) {
+      done.push_back(message.number);
       // A session keeps the subscriptions of earlier configurations.
       const TopicPattern* const pattern = pattern_of(message.topic);
       if (pattern == nullptr) continue;
       const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
       if (message.retained && !is_new) continue;
-      if (!message.retained && in_flight_ > 0) --in_flight_;
-      DUNLIN_TRY(set_repeated(message.retained ? Repeated::retained : Repeated::no, sink));
+      const bool is_old = message.retained || message.replayed;
+      if (!is_old && in_flight_ > 0) --in_flight_;
+      DUNLIN_TRY(set_repeated(is_old ? Repeated::kept : Repeated::no, sink));
       Result<void> taken = take(message, *pattern, sink);
       if (taken.ok()) continue;
       if (taken.error().code == Errc::closed) return taken;
@@ -551,6 +595,7 @@ class MqttInput final : public Input {
         sink.report("topic " + excerpt(message.topic), taken.error());
     }
     DUNLIN_TRY(streams_.flush(sink));
+    inbox_.remove(done);
     if (streams_.take_refusal()) last_payloads_ = {};  // the log lacks some of them
     if (std::exchange(order_unsaved_, false)) save_recent(false, sink);
     return {};
@@ -652,7 +697,7 @@ class MqttInput final : public Input {
       // After a crash, only the log knows the last messages. A forecast may be one of them.
       const bool old = started_.provisional || *timed.time_us <= started_.time_us ||
                        *timed.time_us > message.stamp.time_us;
-      if (!message.retained && kind == unseen && old && in_flight_ > 0)
+      if (repeated_ != Repeated::kept && kind == unseen && old && in_flight_ > 0)
         DUNLIN_TRY(set_repeated(Repeated::perhaps, sink));
       return true;
     });
@@ -670,6 +715,7 @@ class MqttInput final : public Input {
   SelfDefiningStreams streams_;
   std::deque<Message> held_;           // wait for an announcement; the oldest is first
   std::set<std::size_t> unannounced_;  // hashes of the topics that have waited in vain
+  Inbox inbox_;
   LastPayloads last_payloads_;
   FirstTags names_;
   bool names_outdated_ = false;  // no list of devices has come on this connection

@@ -11,3 +11,5 @@ dunlin_library(transport
     mqtt/tcp_sockets.cc
   DEPS dunlin::base
   PRIVATE_DEPS PahoMqttCpp::paho-mqttpp3 OpenSSL::SSL)
+# Paho C++ 1.2 shows the id of a packet only with this macro, which adds nothing but accessors.
+target_compile_definitions(dunlin_transport PRIVATE UNIT_TESTS)

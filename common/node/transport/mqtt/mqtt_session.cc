@@ -582,7 +582,10 @@ void MqttSession::message_arrived(mqtt::const_message_ptr message) {
   const mqtt::binary_ref& payload = message->get_payload_ref();
   const auto bytes = payload ? as_bytes(payload.str()) : ByteView();
   estimate(message->get_topic().size() + bytes.size());
-  events_.on_message(message->get_topic(), bytes, message->is_retained());
+  const auto id =
+      static_cast<std::uint16_t>(message->get_qos() > 0 ? message->c_struct().msgid : 0);
+  events_.on_packet(message->get_topic(), bytes, message->is_retained(),
+                    {id, message->is_duplicate()});
 }
 
 void MqttSession::Answers::on_success(const mqtt::token& token) {
