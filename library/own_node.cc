@@ -176,6 +176,7 @@ Result<std::unique_ptr<Backend>> open_folder(DatabaseOptions options, OnEvent on
   DUNLIN_TRY(check_no_gateway(options.data_dir));
   if (options.name.empty()) options.name = default_name(options.data_dir);
   daemon::NodeConfig config{.database = {std::move(options)}};
+  config.database.embedded = true;
   Result<std::unique_ptr<LogDatabase>> opened = LogDatabase::open(config.database);
   if (!opened.ok() && opened.error().code == Errc::exists)
     return {Errc::exists, opened.error().context + "; use connect() to share it"};

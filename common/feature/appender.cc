@@ -128,7 +128,7 @@ class OwnLog final : public Appender {
     const node::NodeReport report = node_.report();
     const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
     std::uint64_t room = used + free - std::min(free, options_.disk_free_min);
-    if (options_.size_limit() > 0) room = std::min(room, options_.size_limit());
+    if (report.disk.bytes_max > 0) room = std::min(room, report.disk.bytes_max);
     const Track id = replication::track_of(track.name);
     std::uint64_t unacked = 0, in_track = 0;
     for (const auto& node : report.nodes) {

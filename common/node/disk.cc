@@ -31,6 +31,8 @@ constexpr auto kCheckEvery = std::chrono::seconds(1);
 constexpr auto kCheckIdle = std::chrono::seconds(10);  // interval between disk checks while idle
 constexpr std::uint64_t kRetireShare = 32;       // delete at least 1/32 of a size limit at a time
 constexpr std::uint64_t kRoomLeast = 64 * 1024;  // with fewer free bytes, the disk counts as full
+constexpr std::uint64_t kDropBytesMax = 32 << 20, kTightBytes = 4 << 20;
+constexpr auto kShrinkTime = std::chrono::milliseconds(200);
 constexpr auto kArrivalSpacing = std::chrono::hours(1);
 constexpr int kAgeParts = 16;
 constexpr auto kReconsiderAgain = std::chrono::minutes(10);
@@ -45,9 +47,12 @@ constexpr auto kCompactAgain = std::chrono::seconds(60);  // retry delay after c
 constexpr std::uint64_t kScrubBytes = 16 * 1024;
 
 // Returns the free disk space. Uses a descriptor, which survives renames and permission changes.
-Result<std::uint64_t> free_bytes(const FileDescriptor& folder) {
+Result<std::uint64_t> free_bytes(const FileDescriptor& folder, std::uint64_t* size = nullptr) {
   struct statvfs info {};
-  if (::fstatvfs(folder.get(), &info) == 0) return std::uint64_t{info.f_bavail} * info.f_frsize;
+  if (::fstatvfs(folder.get(), &info) == 0) {
+    if (size != nullptr) *size = std::uint64_t{info.f_blocks} * info.f_frsize;
+    return std::uint64_t{info.f_bavail} * info.f_frsize;
+  }
   return {Errc::io, std::string("cannot determine the free space: ") + std::strerror(errno)};
 }
 
@@ -68,14 +73,6 @@ std::optional<ino_t> file_at(const std::string& path) {
 // bound / kRetireShare at a time keeps deletions infrequent.
 std::uint64_t excess_of(std::uint64_t bytes, std::uint64_t bound) {
   return bytes > bound ? std::max(bytes - bound, bound / kRetireShare) : 0;
-}
-
-std::uint64_t excess_of_peer(const replication::StorageUsed& used, const DiskOptions& options) {
-  const std::uint64_t above =
-      options.retain_bytes > 0 ? excess_of(used.bytes, options.retain_bytes) : 0;
-  // Deleting does not shrink the file, but new entries use its free pages.
-  const std::uint64_t room = used.room(options.drop_below);
-  return std::max(above, room < options.check_bytes ? 2 * options.check_bytes - room : 0);
 }
 
 // Without a confirmed clock, we cannot tell whether a stamp lies in the future.
@@ -221,7 +218,8 @@ void Disk::run() {
     std::deque<DiskQueue::Request> round;
     {
       std::unique_lock lock(mutex_);
-      auto until = steady_clock::now() + (written_since_check_ > 0 ? kCheckEvery : kCheckIdle);
+      auto until =
+          steady_clock::now() + (written_since_check_ > 0 || tight_ ? kCheckEvery : kCheckIdle);
       if (store_ && store_->compactions_due() > 0) until = std::min(until, compact_at_);
       wake_.wait_until(lock, until, [this] {
         return stopping_ || (!requests_.empty() && !held_) || !tasks_.empty();
@@ -361,8 +359,10 @@ Result<replication::StorageUsed> Disk::measure() {
   const std::uintmax_t wal = std::filesystem::file_size(file_.path + "-wal", none);
   const std::uint64_t grown = none ? 0 : wal;
   const std::uint64_t reserved = file_.wal_bytes_max - std::min(file_.wal_bytes_max, grown);
-  DUNLIN_ASSIGN(const std::uint64_t free, free_bytes(folder_));
+  std::uint64_t disk_size = 0;
+  DUNLIN_ASSIGN(const std::uint64_t free, free_bytes(folder_, &disk_size));
   used.disk_free = free - std::min(free, reserved);
+  if (options_.stretches) used.free_beyond_limit = disk_size / 2;
   return used;
 }
 
@@ -435,6 +435,7 @@ void Disk::write(std::vector<Write> batch) {
     // The replica refuses changes of tables until a measurement shows the room that was freed.
     const auto of_tables = [](const auto& release) { return holds_tables(release.log.track); };
     if (std::ranges::any_of(item.releases, of_tables)) written_since_check_ += options_.check_bytes;
+    tight_ = tight_ || !item.releases.empty();  // more may be due
   }
 }
 
@@ -494,7 +495,7 @@ void Disk::compact() {
 
 // Applies retention: asks the replica to delete expired segments. If none have expired and a size
 // limit is exceeded, selects the segments that arrived first instead.
-void Disk::retire(const replication::StorageUsed& used) {
+void Disk::retire(const replication::StorageUsed& used, std::uint64_t written) {
   std::vector<OldSegment> due;
   const auto add = [&](Result<std::vector<OldSegment>> found) {
     if (found.ok()) std::move(found->begin(), found->end(), std::back_inserter(due));
@@ -510,8 +511,7 @@ void Disk::retire(const replication::StorageUsed& used) {
   if (options_.role == Role::gateway) return;  // its readings expire in its history
   if (options_.role == Role::peer) {
     add(store_->overtaken());
-    if (const std::uint64_t excess = excess_of_peer(used, options_); excess > 0)
-      add(store_->first_written(excess, latest_credible_stamp()));
+    add(oldest_of_group(used, written));
     return void(ask(Retire::Reason::bytes));
   }
   for (const LogId& id : store_->logs()) {
@@ -525,6 +525,55 @@ void Disk::retire(const replication::StorageUsed& used) {
     if (!aged && excess > 0) add(store_->first_arrived(excess));
   }
   ask(Retire::Reason::bytes);
+}
+
+void Disk::set_confirmed(std::map<LogId, IntervalSet> confirmed) {
+  const std::lock_guard lock(mutex_);
+  confirmed_ = std::move(confirmed);
+}
+
+// Returns the segments that a peer must drop. `written` is the growth since the last call.
+Result<std::vector<OldSegment>> Disk::oldest_of_group(const replication::StorageUsed& used,
+                                                      std::uint64_t written) {
+  // Another program may have filled the disk only for a moment, so free no more than new entries
+  // need. They use the free pages of the file.
+  const std::uint64_t wanted = full_ ? kRoomLeast : 2 * std::min(written, options_.check_bytes);
+  const std::uint64_t room = used.room(options_.drop_below);
+  const std::uint64_t needed =
+      std::max(used.excess(options_.retain_bytes), wanted - std::min(wanted, room));
+  if (needed > 0) return store_->first_written(needed, latest_credible_stamp());
+  if (options_.retain_bytes == 0 || used.bytes <= options_.retain_bytes)
+    return std::vector<OldSegment>();
+
+  std::unique_lock lock(mutex_);
+  const std::map<LogId, IntervalSet> confirmed = confirmed_;
+  lock.unlock();
+  const auto is_only_copy = [&](const LogId& log, Interval entries) {
+    const auto acked = confirmed.find(log);
+    return log.node == options_.node &&
+           (acked == confirmed.end() || !acked->second.contains(entries));
+  };
+  // Finding a segment's stamp is slow, so a long backlog goes in parts.
+  const std::uint64_t excess =
+      std::min(excess_of(used.bytes, options_.retain_bytes), kDropBytesMax);
+  return store_->first_written(excess, latest_credible_stamp(), is_only_copy);
+}
+
+// Gives back the room that the file has taken beyond its limit, for a short while at each call.
+void Disk::shrink(const replication::StorageUsed& used) {
+  const std::uint64_t limit = options_.size_limit;
+  // Up to an eighth of free pages stays in a file that is still too large, for its next entries.
+  const std::uint64_t target = used.bytes <= limit ? limit : used.bytes + used.bytes / 8;
+  const auto end = steady_clock::now() + kShrinkTime;
+  for (std::uint64_t spare = used.spare; limit > 0 && used.bytes + spare > target;) {
+    const Result<bool> shrunk = store_->shrink();
+    if (!shrunk.ok())
+      return telemetry::warn("retention_failed", {{"error", shrunk.error().message()}});
+    if (!*shrunk) return;
+    tight_ = true;
+    if (steady_clock::now() > end) return;
+    spare = store_->spare_bytes().value_or(0);
+  }
 }
 
 // An operator can release rejected segments from the quarantine. This function submits them for
@@ -574,7 +623,7 @@ void Disk::check_space(bool force) {
       store_->pass(std::chrono::duration_cast<Duration>(now - checked_at_), arrival_spacing());
   if (!passed.ok()) telemetry::warn("retention_failed", {{"error", passed.error().message()}});
   checked_at_ = now;
-  written_since_check_ = 0;
+  const std::uint64_t written = std::exchange(written_since_check_, 0);
   const Result<std::uint64_t> refused = store_->quarantine().count();
   Result<replication::StorageUsed> used = measure();
   if (used.ok()) used->written = bytes_written();
@@ -588,6 +637,7 @@ void Disk::check_space(bool force) {
         last_write_ok_ && used.ok() && (assume_room || used->room(options_.free_min) >= kRoomLeast);
     if (used.ok()) {
       state_.database_bytes = used->bytes;
+      state_.bytes_max = used->stretched(options_.size_limit);
       state_.disk_free = used->disk_free;
       state_.bytes_written = used->written;
     }
@@ -605,7 +655,9 @@ void Disk::check_space(bool force) {
     if (own && !is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
   }
   reply_(*used);
-  retire(*used);
+  retire(*used, written);
+  tight_ = used->disk_free < kTightBytes;  // a writer that was refused may be waiting for room
+  shrink(*used);
   reconsider();
 }
 

@@ -31,7 +31,7 @@ struct DiskOptions {
   Role role = Role::agent;
   // For gateways: the database stops growing when the free disk space falls to this many bytes.
   std::uint64_t free_min = 0;
-  // For peers: with less free space, new readings take the place of the oldest ones.
+  // For peers: with less free space, each new reading takes the place of the oldest one.
   std::uint64_t drop_below = 0;
   // For agents: a gateway has to acknowledge changes of tables before a snapshot may replace them.
   bool has_broker = true;
@@ -39,6 +39,10 @@ struct DiskOptions {
   // does not delete by them. Its compactor does that, and the Disk stalls writes meanwhile.
   std::uint64_t retain_bytes = 0;
   std::map<Track, Duration> retain_age;
+  // For agents and peers: the file returns to this size if it has grown beyond it; 0 = none.
+  std::uint64_t size_limit = 0;
+  // Whether that limit is the default one; see StorageUsed::free_beyond_limit.
+  bool stretches = false;
   std::uint64_t check_bytes = 512 * 1024;  // bytes written between two checks of the space
   std::set<NodeId> former_nodes = {};      // their readings count as the node's own
   std::shared_ptr<Quotas> quotas = {};     // the node sets them; only a gateway charges them
@@ -73,6 +77,9 @@ class Disk {
   // Asks the replica to release segments that history has taken in, and does not wait for that.
   Result<void> truncate(std::vector<OldSegment> segments);
 
+  // Tells a peer's disk which of its own readings it may drop although the limit can stretch.
+  void set_confirmed(std::map<LogId, IntervalSet> confirmed);
+
   DiskState state() const;
   const DiskOptions& options() const { return options_; }
 
@@ -91,7 +98,10 @@ class Disk {
   void check_space(bool force);
   void compact();
   void run_task();
-  void retire(const replication::StorageUsed& used);
+  void retire(const replication::StorageUsed& used, std::uint64_t written);
+  Result<std::vector<OldSegment>> oldest_of_group(const replication::StorageUsed& used,
+                                                  std::uint64_t written);
+  void shrink(const replication::StorageUsed& used);
   void reconsider();
 
   DiskOptions options_;
@@ -106,7 +116,8 @@ class Disk {
   // because a commit that reported failure may still have reached the disk.
   std::optional<Epoch> next_epoch_;
   bool last_write_ok_ = true;
-  bool full_ = false;  // a write did not fit, and no room has been made since
+  bool full_ = false;   // a write did not fit, and no room has been made since
+  bool tight_ = false;  // room is scarce or being freed, so the next check comes soon
   RateLimit warnings_;
   std::size_t logs_ = 0;  // as of the last check of the space
   std::uint64_t written_since_check_ = 0;
@@ -121,6 +132,7 @@ class Disk {
   std::deque<std::packaged_task<Result<void>()>> tasks_;
   bool stopping_ = false, held_ = false;
   DiskState state_;
+  std::map<LogId, IntervalSet> confirmed_;
   std::thread thread_;
 };
 

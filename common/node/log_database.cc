@@ -354,8 +354,9 @@ void bound_storage(const LogDatabaseOptions& options, storage::LogStore::Options
     node.disk.retain_bytes = bound;
     return;
   }
+  node.disk.size_limit = options.size_limit() - (bound == 0 ? 0 : file.wal_bytes_max);
   if (options.role == Role::peer) {
-    node.disk.drop_below = options.disk_free_min;
+    node.disk.drop_below = options.disk_free_min / 4;  // as an agent does
     node.disk.retain_bytes = bound;
     return;
   }
@@ -364,6 +365,24 @@ void bound_storage(const LogDatabaseOptions& options, storage::LogStore::Options
   // Once all logs together exceed half of the storage limit, the agent deletes the oldest segments
   // of other nodes. The other half stays free for its own readings.
   if (node.replica.interest.any()) node.disk.retain_bytes = bound / 2;
+}
+
+// The node has the only copy of its readings, so it drops them only at a track's own limit.
+void keep_all_readings(LogDatabaseOptions& options) {
+  options.bytes_max = 0;
+  for (TrackOptions& track : options.tracks) {
+    if (track.bytes_max == 0 && track.overflow == Overflow::drop_oldest)
+      track.overflow = Overflow::refuse_new;
+  }
+}
+
+// Rewriting a large file takes minutes on a card, for which a watchdog would not wait.
+void shrink_old_file(storage::LogStore& store, const LogDatabaseOptions& options) {
+  auto done = std::async(std::launch::async,
+                         [&] { return store.rewrite_if_oversized(options.size_limit()); });
+  while (done.wait_for(std::chrono::seconds(1)) != std::future_status::ready) options.on_progress();
+  if (const Result<void> rewritten = done.get(); !rewritten.ok())
+    telemetry::warn("retention_failed", {{"error", rewritten.error().message()}});
 }
 
 // Completes the options from a folder that `dunlin join` has written. The fleet accepts only the
@@ -523,8 +542,11 @@ Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions option
   DUNLIN_TRY(storage::check_data_format(options.data_dir));
   DUNLIN_TRY(make_private_folder(options.data_dir));
   close_data_files(options.data_dir);
-  options.bytes_max = options.size_limit();
   adopt_membership(options);
+  const bool alone = !in_group && options.broker_url.empty();
+  if (alone && options.embedded && options.bytes_max.value_or(0) == 0) keep_all_readings(options);
+  const bool has_default_limit = !options.bytes_max && options.size_limit() > 0;
+  options.bytes_max = options.size_limit();
   const bool gateway = options.role == Role::gateway;
   auto impl = std::make_unique<Impl>();
   security::Board board;
@@ -544,7 +566,8 @@ Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions option
   storage::LogStore::Options file = file_options(options, impl->path);
   DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
   bound_storage(options, file, node);
-  node.journal.replays_copies = !in_group && options.broker_url.empty();
+  node.journal.replays_copies = alone;
+  node.disk.stretches = has_default_limit;
   if (options.role == Role::agent) file.signer = impl->key.get();
   std::unique_ptr<Transport> transport;
   if (in_group) {
@@ -565,6 +588,7 @@ Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions option
                 storage::LogStore::open(file, self, *impl->verifier, &salvage));
   options.on_progress();
   if (salvage) report_salvage(*salvage);
+  if (!gateway) shrink_old_file(store, options);
   if (const Result<void> stored = store_former_certificates(impl->path, board); !stored.ok())
     telemetry::warn("former_key", {{"error", stored.error().message()}});
   std::vector<Problem> stranded;

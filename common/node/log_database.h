@@ -24,6 +24,9 @@ struct LogDatabaseOptions : DatabaseOptions {
   // Whether the node uses any server in the list of a joined folder, in place of `broker_url`.
   // open() sets this if `broker_url` is empty.
   bool any_server = false;
+  // Whether a program gets the errors of its appends. Without a fleet, a group or `bytes_max`, the
+  // node then has no size limit, and refuses readings on a full disk.
+  bool embedded = false;
   // open() calls this regularly during slow operations, for example to reset a watchdog timer.
   std::function<void()> on_progress{};
   // Features that the node announces to its peers: at most 8 names of at most 128 bytes.

@@ -837,6 +837,10 @@ void Node::step(const Moment& now, Input input) {
   if (read != nullptr && read->token == bulk_reading_) bulk_reading_.reset();
   if (const auto* written = std::get_if<WriteFinished>(&input))
     journal_->on_write_finished(*written);
+  const auto* used = std::get_if<StorageUsed>(&input);
+  if (used != nullptr && role() == Role::peer && options_.disk.stretches &&
+      used->bytes > options_.disk.retain_bytes / 2)
+    disk_->set_confirmed(replica_.confirmed_readings());
   // Any input except a message from another node may free buffer space. After such an input, retry
   // the appends that are waiting for space.
   const bool frees = !std::holds_alternative<Received>(input);

@@ -15,6 +15,7 @@ struct DiskState {
   bool writable = true;               // the last write succeeded, and the disk has room
   std::uint64_t quarantined = 0;      // number of refused segments kept for inspection
   std::uint64_t database_bytes = 0;   // used bytes of the database
+  std::uint64_t bytes_max = 0;        // what own readings may fill now; 0 = the whole disk
   std::uint64_t disk_free = 0;        // free bytes on the file system
   std::uint64_t segments_merged = 0;  // segments merged by compaction since the start
   std::uint64_t bytes_written = 0;    // bytes that this process has written to any disk

@@ -757,17 +757,20 @@ Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min)
 }
 
 // Merges the logs by the stamps of their oldest segments, because stamps grow within each log.
-Result<std::vector<OldSegment>> LogStore::first_written(std::uint64_t bytes_min, Hlc latest) {
+Result<std::vector<OldSegment>> LogStore::first_written(
+    std::uint64_t bytes_min, Hlc latest, const std::function<bool(const LogId&, Interval)>& stays) {
   struct Next {
-    std::int64_t row;
-    Seq last;
+    const LogRow* log;
+    Interval entries;
     std::uint64_t bytes;
   };
   std::multimap<Hlc, Next> oldest;
-  const auto add = [&](std::int64_t row, Seq from) -> Result<void> {
-    DUNLIN_ASSIGN(const bool found, select_oldest_.with(row, earliest_with(from), from).step());
+  const auto add = [&](const LogRow& row, Seq from) -> Result<void> {
+    DUNLIN_ASSIGN(const bool found, select_oldest_.with(row.id, earliest_with(from), from).step());
     if (!found) return {};
-    Next next{row, loaded(select_oldest_.integer(1)), select_oldest_.blob(4).size()};
+    Next next{&row,
+              {loaded(select_oldest_.integer(0)), loaded(select_oldest_.integer(1))},
+              select_oldest_.blob(4).size()};
     const Result<std::vector<Entry>> entries = entries_of(select_oldest_.blob(4));
     select_oldest_.reset();
     if (!entries.ok()) return entries.error();
@@ -775,14 +778,15 @@ Result<std::vector<OldSegment>> LogStore::first_written(std::uint64_t bytes_min,
     return {};
   };
   for (const auto& [log, row] : rows_) {
-    if (!is_kept_whole(log.track) && row.segments > 0) DUNLIN_TRY(add(row.id, 1));
+    if (!is_kept_whole(log.track) && row.segments > 0) DUNLIN_TRY(add(row, 1));
   }
   std::map<std::int64_t, std::uint64_t> shares;
   for (std::uint64_t total = 0; total < bytes_min && !oldest.empty();) {
     const Next next = oldest.extract(oldest.begin()).mapped();
-    shares[next.row] += next.bytes;
+    if (stays && stays(next.log->state.id(), next.entries)) break;
+    shares[next.log->id] += next.bytes;
     total += next.bytes;
-    DUNLIN_TRY(add(next.row, next.last + 1));
+    DUNLIN_TRY(add(*next.log, next.entries.last + 1));
   }
   return collect_shares(shares);
 }

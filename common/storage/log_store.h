@@ -92,7 +92,10 @@ class LogStore {
   Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min);
   // Like first_arrived(), but returns the segments that their authors have written first. Stamps
   // after `latest` count as the oldest, so that one wrong clock cannot displace all other readings.
-  Result<std::vector<OldSegment>> first_written(std::uint64_t bytes_min, Hlc latest);
+  // The result ends before the first segment for which `stays` returns true.
+  Result<std::vector<OldSegment>> first_written(
+      std::uint64_t bytes_min, Hlc latest,
+      const std::function<bool(const LogId&, Interval)>& stays = {});
   // Returns some segments of other nodes that arrived after newer entries of their log had already
   // been deleted. These functions search the logs with readings.
   Result<std::vector<OldSegment>> overtaken();
@@ -111,6 +114,9 @@ class LogStore {
   Result<void> change_history(const std::function<Result<void>(Connection&)>& change);
   // Returns up to 2 MB of free pages to the file system, and whether it was worth it.
   Result<bool> shrink();
+  // Writes a file anew that shrink() cannot shrink, because its agent or peer was of release 0.5.0
+  // or earlier. Does nothing unless the file exceeds `limit` and has many free pages.
+  Result<void> rewrite_if_oversized(std::uint64_t limit);
   // Returns the number of logs that wait for compaction.
   std::size_t compactions_due() const { return compactor_.logs_due(); }
   const Arrivals& arrivals() const { return arrivals_; }

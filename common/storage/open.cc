@@ -55,12 +55,11 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
   // Setting the page size has no effect on an existing file.
   const std::string of_new_file = "PRAGMA page_size = " + std::to_string(options.page_bytes);
   DUNLIN_TRY(db.execute(of_new_file.c_str()));
-  // Compaction frees most pages of a file, so a gateway's file must be able to shrink.
+  // A gateway's compaction frees most of its pages, and other files outgrow their limit in outages.
   DUNLIN_ASSIGN(const std::int64_t pages, db.query_integer("PRAGMA page_count"));
   if (pages == 0) {
     enable_page_checksums(db);
-    DUNLIN_TRY(db.execute(options.history ? "PRAGMA auto_vacuum = INCREMENTAL"
-                                          : "PRAGMA auto_vacuum = NONE"));
+    DUNLIN_TRY(db.execute("PRAGMA auto_vacuum = INCREMENTAL"));
   }
   DUNLIN_ASSIGN(const std::string mode, db.query_text("PRAGMA journal_mode = WAL"));
   if (mode != "wal") return {Errc::io, "the file system does not support SQLite's WAL mode"};
@@ -181,6 +180,23 @@ Result<void> LogStore::checkpoint(std::chrono::milliseconds timeout) {
   if (busy.ok() && *busy != 0)
     return {Errc::backpressure, "another program reads the database, so its WAL cannot be emptied"};
   return {};
+}
+
+Result<void> LogStore::rewrite_if_oversized(std::uint64_t limit) {
+  DUNLIN_ASSIGN(const std::int64_t can_shrink, db_.query_integer("PRAGMA auto_vacuum"));
+  DUNLIN_ASSIGN(const std::uint64_t used, used_bytes());
+  DUNLIN_ASSIGN(const std::uint64_t spare, spare_bytes());
+  std::error_code unknown;
+  // The contents go into a temporary file, and from there into the WAL.
+  if (can_shrink != 0 || limit == 0 || used + spare <= limit || spare <= used / 8 ||
+      std::filesystem::space(options_.path, unknown).available < 3 * used)
+    return {};
+  const Result<void> done =
+      db_.execute("PRAGMA temp_store = FILE; PRAGMA auto_vacuum = INCREMENTAL; VACUUM");
+  DUNLIN_TRY(db_.execute("PRAGMA temp_store = MEMORY"));
+  DUNLIN_TRY(checkpoint(std::chrono::seconds(5)));
+  if (options_.wal_in_place) write_ahead(options_.path + "-wal", options_.wal_bytes_max);
+  return done;
 }
 
 void LogStore::hold_room(const Options& options) {

@@ -50,7 +50,7 @@ class PageFile {
   // Runs SQLite's own check of all tables and indexes, which ignores the checksums.
   bool passes_integrity_check();
 
-  // What the pointer map says about a page. Only a gateway's file has that map.
+  // What the pointer map says about a page. The files of older agents lack that map.
   struct Use {
     enum Kind { unknown, root, free, first_overflow, later_overflow, child, map };
     Kind kind = unknown;

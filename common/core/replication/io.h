@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -105,11 +106,27 @@ struct StorageUsed {
   // The size of this node's changes. A gateway leaves it out, because it must always be able to
   // write the rules and deletions that make room.
   std::optional<std::uint64_t> own_tables = {};
+  // Set if the size limit is the default one. Tables, and entries that no other node has confirmed,
+  // may exceed that limit while this many bytes of the file system stay free.
+  std::optional<std::uint64_t> free_beyond_limit = {};
 
   // Returns how many more bytes the database can store while `left` bytes of the file system stay
   // free. Includes the unused space inside the database file.
   std::uint64_t room(std::uint64_t left) const {
     return spare + (disk_free > left ? disk_free - left : 0);
+  }
+  // Returns the size that such entries may give the database under `limit`; 0 means none.
+  std::uint64_t stretched(std::uint64_t limit) const {
+    if (limit == 0 || !free_beyond_limit) return limit;
+    return std::max(limit, bytes + room(*free_beyond_limit));
+  }
+  // Returns how many bytes to delete under `limit`, even of such entries. Deletions are infrequent,
+  // because each frees 1/32 of the limit. A database that has grown only stops growing.
+  std::uint64_t excess(std::uint64_t limit) const {
+    const std::uint64_t step = limit / 32;
+    if (limit == 0 || bytes <= limit) return 0;
+    if (!free_beyond_limit) return std::max(bytes - limit, step);
+    return room(*free_beyond_limit) < step / 2 ? step : 0;
   }
 };
 // Asks the replica to delete old segments. It keeps its own readings until they are acknowledged.

@@ -133,6 +133,9 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     context_.storage = {used->bytes, used->disk_free, used->written};
     uplink_.on_disk_measured(now, used->disk_free);
     context_.table_logs.measured(used->tables, used->own_tables);
+    // Free pages do not count, because readings have been dropped to gain them.
+    if (const auto kept = used->free_beyond_limit)
+      context_.table_logs.stretch(used->disk_free - std::min(used->disk_free, *kept));
     origin_.on_storage_used(*used);
   } else if (const auto* retire = std::get_if<Retire>(&input)) {
     on_retire(now, *retire);
@@ -168,7 +171,7 @@ void Replica::after_step(const Moment& now) {
   for (const NodeId& node : context_.members.take_revoked()) expel(now, node);
 
   const Uplink::News news = uplink_.take_news();
-  // A peer deletes nothing because of an Ack, so it need not store them.
+  // A peer stores no Acks, because each new link repeats them.
   if (news.acks && !context_.in_group) origin_.on_acks_changed(now);
   if (news.acks) uplink_.forget_delivered();
   if (!news.written.empty()) {

@@ -139,6 +139,8 @@ class Replica {
   // Returns how many gateways are known to store an entry that this node wrote. A gateway includes
   // itself. In a group, counts the other peers.
   std::size_t gateways_holding(const LogId& log, Seq seq) const;
+  // Returns the entries of this node's readings that another node has acknowledged.
+  std::map<LogId, IntervalSet> confirmed_readings() const;
   // Returns how many other peers of a group have acknowledged all logs of the present epoch. It
   // counts only those whose tables this node has caught up with.
   std::size_t peers_up_to_date() const;

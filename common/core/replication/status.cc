@@ -147,6 +147,15 @@ std::size_t Replica::gateways_holding(const LogId& log, Seq seq) const {
   return acks.holders(present->state.id(), {1, present->state.head()});
 }
 
+std::map<LogId, IntervalSet> Replica::confirmed_readings() const {
+  std::map<LogId, IntervalSet> confirmed;
+  for (auto it = context_.table.logs.lower_bound({self(), {}, {}});
+       it != context_.table.logs.end() && it->first.node == self(); ++it) {
+    if (!is_kept_whole(it->first.track)) confirmed[it->first] = it->second.state.acked();
+  }
+  return confirmed;
+}
+
 std::size_t Replica::peers_up_to_date() const {
   const auto has_all = [&](const NodeId& peer) {
     for (auto it = context_.table.logs.lower_bound({self(), epoch(), kControlTrack});

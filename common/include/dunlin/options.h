@@ -47,13 +47,17 @@ struct DatabaseOptions {
   GroupOptions group{};
   // The MQTT broker of a fleet. A folder that `dunlin join` has written knows its broker already.
   std::string broker_url{};
-  // The size limit, at which the node drops its oldest readings; 0 = none. The default is a tenth
-  // of the disk, between 64 MiB and 1 GiB.
+  // The size limit, at which the node drops its oldest readings; 0 = none. By default, a node with
+  // neither fleet nor group drops nothing, and returns `storage_full` on a full disk. Other nodes
+  // keep to a tenth of the disk, between 64 MiB and 1 GiB. Their tables and unconfirmed readings
+  // may exceed that while half of the disk stays free.
   std::optional<std::uint64_t> bytes_max{};
 
   // ---- Storage ----
 
-  std::uint64_t disk_free_min = 16 * 1024 * 1024;  // with less free space, readings are dropped
+  // With less free space, a device drops the readings that a gateway has. Below a quarter of it,
+  // the disk counts as full.
+  std::uint64_t disk_free_min = 16 * 1024 * 1024;
   // How many bytes of the shared tables one device may fill. Peers, gateways, the operator, and the
   // nodes of a fleet without certificates may fill 128 times as much. Use one value on all nodes.
   std::uint64_t table_quota = 8 * 1024 * 1024;

@@ -22,6 +22,10 @@ constexpr std::uint64_t kTrimShare = 32;
 constexpr std::uint64_t kStretches = 16;
 constexpr std::uint64_t kNearShare = 8;  // storage is nearly full when 1/8 of its limit is left
 
+std::uint64_t excess_over(std::uint64_t used, std::uint64_t bound) {
+  return bound > 0 && used > bound ? std::max(used - bound, bound / kTrimShare) : 0;
+}
+
 bool is_near(std::uint64_t used, std::uint64_t bound) {
   return bound > 0 && used > bound - bound / kNearShare;
 }
@@ -54,16 +58,12 @@ std::uint64_t Origin::room_lacking(std::uint64_t left_free) const {
 
 // Returns how many bytes to delete so that the database as a whole stays within its disk limits.
 std::uint64_t Origin::excess() const {
-  const std::uint64_t bound = options_.storage_bytes_max;
-  const std::uint64_t above =
-      bound > 0 && used_.bytes > bound ? std::max(used_.bytes - bound, bound / kTrimShare) : 0;
-  return std::max(above, room_lacking(options_.disk_free_min / kReserveShare));
+  return std::max(used_.excess(options_.storage_bytes_max),
+                  room_lacking(options_.disk_free_min / kReserveShare));
 }
 
 std::uint64_t Origin::excess_of(const OwnTrack& track) const {
-  const std::uint64_t bound = track.policy.bytes_max;
-  const std::uint64_t held = held_by(track);
-  return bound > 0 && held > bound ? std::max(held - bound, bound / kTrimShare) : 0;
+  return excess_over(held_by(track), track.policy.bytes_max);
 }
 
 std::uint64_t Origin::held_by(const OwnTrack& track) const {
@@ -96,25 +96,23 @@ void Origin::enforce_bounds() {
       giver = &track;
     }
   }
-  // When free disk space is merely low, delete only acknowledged entries. Delete others only if the
-  // database exceeds its size limit or less than a quarter of min_free_bytes is free.
-  if (needed > 0) {
-    // Starts deleting a log's acknowledged entries. Returns whether a deletion is under way.
-    const auto gives = [&](OwnTrack& track) {
-      make_room(track, needed, Listing::Kind::acked);
-      return track.trimming;
-    };
-    if (!gives(*giver) && std::ranges::none_of(tracks_, gives))
-      make_room(has_withheld() ? owner_of({{}, {}, kWithheldTrack}) : *giver, needed,
-                Listing::Kind::any);
-  } else if (const std::uint64_t welcome = room_lacking(options_.disk_free_min); welcome > 0) {
-    make_room(*giver, welcome, Listing::Kind::acked);
-  }
+  // When free disk space is merely low, or the default limit can stretch, delete only acknowledged
+  // entries. Delete others only if that room is needed.
+  const std::uint64_t welcome = std::max({needed, room_lacking(options_.disk_free_min),
+                                          excess_over(used_.bytes, options_.storage_bytes_max)});
+  // Starts deleting a log's acknowledged entries. Returns whether a deletion is under way.
+  const auto gives = [&](OwnTrack& track) {
+    make_room(track, welcome, Listing::Kind::acked);
+    return track.trimming;
+  };
+  if (welcome > 0 && !gives(*giver) && std::ranges::none_of(tracks_, gives) && needed > 0)
+    make_room(has_withheld() ? owner_of({{}, {}, kWithheldTrack}) : *giver, needed,
+              Listing::Kind::any);
   const bool little_free =
       options_.disk_free_min > 0 &&
       used_.room(options_.disk_free_min / kReserveShare) < options_.disk_free_min / kNearShare;
-  if ((little_free || is_near(used_.bytes, options_.storage_bytes_max)) && !has_withheld())
-    crowded.push_back(giver);
+  const bool near = is_near(used_.bytes, used_.stretched(options_.storage_bytes_max));
+  if ((little_free || near) && !has_withheld()) crowded.push_back(giver);
   c_.running_out.clear();
   for (const auto& [log, held] : used_.own) {
     if (std::count(crowded.begin(), crowded.end(), &owner_of(log)) > 0) c_.running_out.insert(log);
@@ -295,9 +293,9 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
   } else if (needs_summaries_) {
     // The next measurement of the disk tries again.
   } else if (needed && withheld_go_first) {
-    make_room(owner_of({{}, {}, kWithheldTrack}), bytes, Listing::Kind::any);
+    make_room(owner_of({{}, {}, kWithheldTrack}), excess(), Listing::Kind::any);
   } else if (needed && kind == Listing::Kind::acked) {
-    list(track, {log, bytes, Listing::Kind::any}, 1);
+    list(track, {log, std::max(excess(), excess_of(track)), Listing::Kind::any}, 1);
   } else if (needed && overflow == Overflow::drop_alternate && kind != Listing::Kind::stretch) {
     thin(track, log, bytes);
   } else if (needed) {

@@ -687,7 +687,9 @@ void Receiver::acknowledge_offer(const Moment& now, const NodeId& agent, std::se
 void Receiver::acknowledge_epoch(const Moment& now, const NodeId& origin, Epoch epoch) {
   const auto [begin, end] = c_.table.of(origin);
   for (auto it = begin; it != end; ++it) {
-    if (it->first.epoch == epoch) unacked_[origin].insert(it->first);
+    // Beyond its default limit, a peer keeps its readings of all epochs until it has their Acks.
+    if (it->first.epoch == epoch || !is_kept_whole(it->first.track))
+      unacked_[origin].insert(it->first);
   }
   ack_schedule_.durable(origin, 0, now.mono, kPeerAckDelay);
 }
@@ -699,7 +701,12 @@ void Receiver::sign_acks(Instant due_by) {
     if (peer == nullptr || !peer->up) continue;  // an offline node asks again when it returns
     // Each write of a group causes an Ack from every peer, so these name only the changed logs.
     if (c_.in_group) {
-      if (!unacked.empty()) send_ack(c_, origin, c_.vector_of(origin, &unacked.mapped()).logs);
+      while (!unacked.empty() && !unacked.mapped().empty()) {
+        std::set<LogId> part, &left = unacked.mapped();
+        while (part.size() < kVectorLogsMax && !left.empty())
+          part.insert(left.extract(left.begin()));
+        send_ack(c_, origin, c_.vector_of(origin, &part).logs);
+      }
       continue;
     }
     if (is_ready_for_ack(c_, origin)) peer->report->link->wants_ack = false;

@@ -1,6 +1,8 @@
 #pragma once
 
+#include <algorithm>
 #include <map>
+#include <optional>
 
 #include "common/core/replication/peers/members.h"
 
@@ -30,6 +32,11 @@ class TableLogQuota {
     total_ = own.value_or(0);
     for (const auto& [node, each] : bytes_) total_ += each;
   }
+  // Lets the changes exceed a default limit by `room` more bytes. Once that is 0, the limit stays
+  // at their size. Call it after measured().
+  void stretch(std::uint64_t room) {
+    stretched_ = room > 0 ? total_ + room : std::min(stretched_.value_or(total_), total_);
+  }
   // Counts a segment that arrived after the last measurement.
   void add(const NodeId& node, std::uint64_t bytes) {
     bytes_[node] += bytes;
@@ -38,13 +45,13 @@ class TableLogQuota {
 
   void add_own(std::uint64_t bytes) { total_ += counts_own_ ? bytes : 0; }
 
-  bool full() const { return limits.bytes_max > 0 && total_ >= limits.bytes_max; }
+  bool full() const { return limits.bytes_max > 0 && total_ >= limit(); }
   // Returns whether less than 1.5 times the limit is stored. A usual snapshot has a third of its
   // log's size.
-  bool has_room_for_snapshots() const { return !full() || total_ / 3 < limits.bytes_max / 2; }
+  bool has_room_for_snapshots() const { return !full() || total_ / 3 < limit() / 2; }
   // Returns whether less than 1.75 times the limit is stored. The snapshot of a full node has up to
   // two thirds of its log's size.
-  bool has_room_to_replace() const { return !full() || total_ / 7 < limits.bytes_max / 4; }
+  bool has_room_to_replace() const { return !full() || total_ / 7 < limit() / 4; }
   bool refuses_own() const { return counts_own_ && full(); }
   // An honest node's log holds up to 4.5 snapshots: the old one, changes, and the new one. After an
   // outage, 3.5 more arrive before the old ones go. A lower limit would refuse those for ever.
@@ -56,6 +63,9 @@ class TableLogQuota {
   }
 
  private:
+  std::uint64_t limit() const { return std::max(limits.bytes_max, stretched_.value_or(0)); }
+
+  std::optional<std::uint64_t> stretched_;
   std::map<NodeId, std::uint64_t> bytes_;
   std::uint64_t total_ = 0;
   bool counts_own_ = false;
