@@ -12,8 +12,8 @@ set(features
   segment_import
   sinks
   timeline
-  enrolment
   backup
+  enrolment
   console
   users
   table_grants

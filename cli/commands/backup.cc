@@ -57,7 +57,7 @@ bool counts_link(const std::string& snapshot) {
 Result<int> restore_snapshot(const NodeArguments& args) {
   const bool of_gateway = ::access(log_file_in(args.file + "/gateway").c_str(), F_OK) == 0;
   const std::string data = of_gateway ? args.file + "/gateway" : args.file;
-  DUNLIN_TRY(server::restore_data(data, args.node.data_dir));
+  DUNLIN_TRY(server::restore_data(data, args.node.data_dir, args.node.config));
   if (counts_link(data))
     std::puts(
         "The count of the link's bytes goes back to the snapshot. If this agent has a budget, "

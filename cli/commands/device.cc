@@ -25,6 +25,7 @@
 #include "gateway/server/authority/fleet_folder.h"
 #include "gateway/server/authority/micro_credentials.h"
 #include "gateway/server/authority/revocation.h"
+#include "gateway/server/setup/backup.h"
 
 namespace dunlin::cli {
 
@@ -107,7 +108,7 @@ Result<Target> gateway_for(const DeviceOptions& args) {
 
 Result<int> publish_revocation(server::Fleet fleet) {
   std::fputs(server::credentials_advice(fleet).c_str(), stdout);
-  const Result<void> published = std::move(fleet).publish();
+  const Result<void> published = server::spread_revocations(std::move(fleet));
   if (published.ok()) return kOk;
   std::fprintf(
       stderr,

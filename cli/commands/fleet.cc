@@ -14,6 +14,7 @@
 #include "gateway/server/authority/issuer.h"
 #include "gateway/server/authority/micro_credentials.h"
 #include "gateway/server/broker/broker.h"
+#include "gateway/server/setup/backup.h"
 
 namespace dunlin::cli {
 
@@ -116,7 +117,7 @@ Result<int> rotate(const FleetOptions& args) {
       "new keys for operator and broker; the authority's certificate is valid until %s\n"
       "a broker on another machine needs the new files of %s/broker and a SIGHUP\n",
       day_of(fleet.authority().validity().until).c_str(), fleet.folder().c_str());
-  const Result<void> published = std::move(fleet).publish();
+  const Result<void> published = server::spread_revocations(std::move(fleet));
   if (published.ok()) return kOk;
   std::fprintf(stderr,
                "dunlin: the new keys are saved here, but the former operator's revocation is not "
@@ -132,7 +133,7 @@ Result<int> export_authority(const FleetOptions& args) {
 
 Result<int> publish(const FleetOptions& args) {
   DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(args.folder));
-  DUNLIN_TRY(std::move(fleet).publish());
+  DUNLIN_TRY(server::spread_revocations(std::move(fleet)));
   return kOk;
 }
 

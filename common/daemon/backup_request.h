@@ -12,9 +12,10 @@
 namespace dunlin::daemon {
 
 enum class BackupRequest : char {
-  nightly = 'n',  // saves a backup unless this date has one
-  now = 'b',      // saves a backup, which replaces that of this date
-  prune = 'p',    // only deletes backups whose room the gateway needs; the others do that, too
+  nightly = 'n',      // saves a backup unless this date has one
+  now = 'b',          // saves a backup, which replaces that of this date
+  prune = 'p',        // only deletes backups whose room the gateway needs; the two above do so, too
+  credentials = 'c',  // only gives all backups the present revocations, users and tokens
 };
 
 // Names the socket of the program. Without this variable, the gateway starts the program itself.

@@ -14,6 +14,7 @@
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/feature/credential_backups.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/restore_times.h"
 #include "common/http/deferred.h"
@@ -295,6 +296,7 @@ AuthorityLink::Answer AuthorityLink::revoke(const http::Request& request) {
   done["name"] = name;
   api::record_change(context_, {"revocation", "revoked", name, "", id, request.user});
   if (replaces) api::record_change(context_, {"member", "replaced", name, "", id, request.user});
+  feature::update_backups_now(context_);
   return done;
 }
 
@@ -382,6 +384,7 @@ AuthorityLink::Answer AuthorityLink::admit_copy(const http::Request& request,
                                           {"nodes", nodes_for_revocation(report, old)}}));
   if (replaces) {
     api::record_change(context_, {"revocation", "revoked", former, "", board, request.user});
+    feature::update_backups_now(context_);
     done["replaces"] = board;
     done["by"] = request.user;
   }
@@ -481,6 +484,8 @@ Result<void> AuthorityLink::return_log(const std::string& run) {
   for (const json& each : batches)
     DUNLIN_TRY(call({.method = "POST", .path = "/v1/members/log"}, each));
   returned_ = state;
+  // This covers the revocations that no client of ours has asked for, and those just returned.
+  feature::update_backups_soon(context_);
   return {};
 }
 

@@ -439,6 +439,9 @@ Result<void> ServerLink::sync(const std::stop_token& stop) {
   // The list goes first, because the follower may restart the broker.
   const Result<void> adopted = adopt(answer);
   DUNLIN_TRY(ask_socket("POST", kSyncPath, answer));
+  // A new access list may lack a revoked device.
+  if (parse_json(text_of(answer, "answer")).contains("rights"))
+    feature::update_backups_soon(context_);
   return adopted;
 }
 

@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "common/client/node_client.h"
+#include "common/feature/credential_backups.h"
 #include "common/security/bundle.h"
 #include "gateway/enrolment/shared_credentials.h"
 #include "gateway/feature.h"
@@ -61,7 +62,8 @@ class ServerLink {
   const NodeId self_ = membership_.certificate.node();
   const std::string& fleet_ = context_.config().database.fleet;
   SharedCredentials credentials_{*context_.find<feature::ServerCopies>(),
-                                 context_.config().database.data_dir};
+                                 context_.config().database.data_dir,
+                                 [this] { feature::update_backups_soon(context_); }};
   bool subscribed_ = false;  // belongs to watch(), as do the next two members
   std::string own_stamp_;    // the authority's stamp at our last own sync
   Instant review_at_{};

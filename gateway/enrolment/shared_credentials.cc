@@ -2,6 +2,7 @@
 
 #include <fstream>
 
+#include "common/base/data_files.h"
 #include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
@@ -22,10 +23,11 @@ std::string signed_text_of(const nlohmann::json& copy) {
 }  // namespace
 
 SharedCredentials::SharedCredentials(const feature::ServerCopies& stores,
-                                     const std::string& data_dir)
+                                     const std::string& data_dir, std::function<void()> on_saved)
     : stores_(stores),
-      file_(data_dir + "/credentials.json"),
-      key_file_(security::key_file(data_dir)) {
+      file_(data_dir + "/" + kSignedCredentialsFile),
+      key_file_(security::key_file(data_dir)),
+      on_saved_(std::move(on_saved)) {
   std::ifstream in(file_);
   last_ = parse_json(std::string(std::istreambuf_iterator<char>(in), {}));
   if (!last_.is_object()) last_ = nullptr;
@@ -45,6 +47,7 @@ nlohmann::json SharedCredentials::last() const {
 void SharedCredentials::keep(nlohmann::json copy) {
   last_ = std::move(copy);
   (void)security::write_private_file(file_, last_.dump() + "\n");
+  on_saved_();
 }
 
 Result<nlohmann::json> SharedCredentials::sign() {

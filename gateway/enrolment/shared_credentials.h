@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <mutex>
 #include <nlohmann/json.hpp>
 
@@ -13,8 +14,9 @@ namespace dunlin::gateway {
 // Further servers keep the last copy, so a restored first server can take it back. Thread-safe.
 class SharedCredentials {
  public:
-  // `stores` must outlive the object.
-  SharedCredentials(const feature::ServerCopies& stores, const std::string& data_dir);
+  // `stores` must outlive the object. `on_saved` runs after each new copy, and must not block.
+  SharedCredentials(const feature::ServerCopies& stores, const std::string& data_dir,
+                    std::function<void()> on_saved);
 
   static std::int64_t version_of(const nlohmann::json& copy);  // 0 for anything else
 
@@ -36,6 +38,7 @@ class SharedCredentials {
 
   const feature::ServerCopies& stores_;
   const std::string file_, key_file_;
+  const std::function<void()> on_saved_;
   mutable std::recursive_mutex mutex_;
   nlohmann::json last_;
   bool unsaved_ = false;  // the last install() has failed

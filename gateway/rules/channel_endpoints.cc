@@ -5,6 +5,7 @@
 
 #include "common/api/audit.h"
 #include "common/base/json.h"
+#include "common/feature/credential_backups.h"
 #include "common/feature/server_copies.h"
 #include "common/http/deferred.h"
 
@@ -59,6 +60,7 @@ class ChannelEndpoints {
     const Result<void> done = store_.put(name, parse_json(request.body));
     if (!done.ok()) return http::problem(done.error());
     apply();
+    feature::update_backups_soon(context_);
     api::record_change(
         context_, {"channel", action, name, store_.channels().at(name).type, "", request.user});
     return {.body = line_of(store_.settings(name).value())};
@@ -70,6 +72,7 @@ class ChannelEndpoints {
     const Result<void> done = store_.remove(name_in(request));
     if (!done.ok()) return http::problem(done.error());
     apply();
+    feature::update_backups_soon(context_);
     api::record_change(context_, {"channel", "removed", name_in(request), "", "", request.user});
     return {.body = "{}\n"};
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/json.h"
 #include "common/base/problem_table.h"
@@ -76,7 +77,7 @@ Result<ConfiguredChannel> channel_of_client(const nlohmann::json& keys) {
 
 ChannelStore::ChannelStore(Channels configured, const std::string& data_dir, bool may_manage)
     : configured_(std::move(configured)),
-      file_(data_dir + "/channels.json"),
+      file_(data_dir + "/" + kChannelsFile),
       may_manage_(may_manage),
       channels_(configured_) {
   const Result<std::string> text = read_small_file(file_);

@@ -9,6 +9,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/feature/credential_backups.h"
 #include "common/feature/server_copies.h"
 #include "common/http/host.h"
 #include "common/http/json_text.h"
@@ -134,6 +135,7 @@ class UserEndpoints : api::CredentialEndpoints {
     if (const auto warning = lock_out_warning(sure)) return *warning;
     DUNLIN_TRY(accounts_.add({name, "administrator", utc_now()}, password));
     record("user", "added", name, "administrator", name);
+    feature::update_backups_soon(context_);
     return begin_session(request, name, bearer);
   }
 
@@ -173,6 +175,7 @@ class UserEndpoints : api::CredentialEndpoints {
     if (const auto warning = lock_out_warning(sure)) return *warning;
     DUNLIN_TRY(accounts_.add(account, password));
     record("user", "added", account.name, account.role + limit_text(account.labels), rights.user);
+    feature::update_backups_soon(context_);
     return reply({{"closed_loopback", closes}, {"unused_labels", unused(account.labels)}});
   }
 
@@ -274,9 +277,11 @@ class UserEndpoints : api::CredentialEndpoints {
     return response;
   }
 
-  // Ends the requests and the join tokens to which a changed account no longer has the right.
+  // Ends the requests and the join tokens to which a changed account no longer has the right, and
+  // its former rights in the backups.
   Result<void> end_lost_rights(const Account& before, const std::string& user) {
     guard_.end_revoked_requests();
+    feature::update_backups_now(context_);
     const std::optional<Account> after = accounts_.find(before.name);
     if (before.role != "administrator" || (after && after->role == before.role) ||
         authority_ == nullptr)

@@ -5,6 +5,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/feature/credential_backups.h"
 #include "common/series/device_labels.h"
 
 namespace dunlin::api {
@@ -65,6 +66,7 @@ class TokenEndpoints : CredentialEndpoints {
            rights_text(token) + limit_text(token.labels) +
                (secret.empty() ? " with " + proof_text(stored) : ""),
            rights.user);
+    feature::update_backups_soon(context_);
     return reply(
         {{"token", secret}, {"closed_loopback", closes}, {"unused_labels", unused(token.labels)}});
   }
@@ -77,6 +79,7 @@ class TokenEndpoints : CredentialEndpoints {
     context_.problems().forget_client("the token " + name);
     DUNLIN_TRY(saved);
     record("token", "removed", name, "", rights.user);
+    feature::update_backups_now(context_);
     return http::Response{.status = 204};
   }
 

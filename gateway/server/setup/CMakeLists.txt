@@ -1,5 +1,6 @@
 dunlin_library(server
-  SOURCES backup.cc backup_folder.cc offer.cc server.cc supervisor.cc
+  SOURCES backup.cc backup_credentials.cc backup_files.cc backup_folder.cc offer.cc server.cc
+    supervisor.cc
   DEPS dunlin::authority dunlin::host dunlin::retention)
 
 # offer.cc includes the script as a string.

@@ -6,11 +6,13 @@
 #include <poll.h>
 #include <pwd.h>
 #include <sys/file.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <cstdio>
 #include <map>
 #include <nlohmann/json.hpp>
@@ -20,7 +22,6 @@
 #include "common/base/child_program.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
-#include "common/base/json.h"
 #include "common/base/problem.h"
 #include "common/base/sha256.h"
 #include "common/daemon/backup_request.h"
@@ -33,9 +34,10 @@
 #include "common/storage/backup.h"
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
-#include "common/storage/page_checksums.h"
 #include "gateway/server/authority/fleet_folder.h"
 #include "gateway/server/authority/local_server.h"
+#include "gateway/server/setup/backup_credentials.h"
+#include "gateway/server/setup/backup_files.h"
 #include "gateway/server/setup/backup_folder.h"
 
 namespace dunlin::server {
@@ -43,18 +45,6 @@ namespace dunlin::server {
 namespace {
 
 namespace fs = std::filesystem;
-
-constexpr uid_t kNoUser = static_cast<uid_t>(-1);
-
-bool is_present(const fs::path& path) {
-  return ::access(path.c_str(), F_OK) == 0;
-}
-
-// Compares the names only, and follows no link.
-bool is_within(const fs::path& path, const fs::path& folder) {
-  const auto text = [](const fs::path& each) { return (each / "").lexically_normal().string(); };
-  return !folder.empty() && text(path).starts_with(text(folder));
-}
 
 // Returns the user of a gateway that has fewer rights than this process, or else kNoUser.
 uid_t foreign_user(const fs::path& data_dir) {
@@ -82,57 +72,11 @@ bool can_redirect(uid_t user, fs::path path) {
   return false;
 }
 
-// What a copy of the settings leaves out, besides the folders of file sinks.
-struct Omitted {
-  std::vector<fs::path> paths = {};
-  uid_t folders_of = kNoUser;  // this user could replace their contents by links meanwhile
-};
-
-// Copies files and folders with their modes, and links as links. Root also keeps their owners.
-Result<void> copy_tree(const fs::path& from, const fs::path& to, const Omitted& omitted = {}) {
-  const std::string name = from.filename();
-  if (name.find(".db-") != std::string::npos || name.ends_with(".pid")) return {};
-  if (std::ranges::any_of(omitted.paths, std::bind_front(is_within, from))) return {};
-  struct stat info {};
-  if (::lstat(from.c_str(), &info) != 0) return os_error(from);
-  const bool of_broker = from.parent_path().filename() == "broker";
-  std::error_code error;
-  if (S_ISREG(info.st_mode) && (of_broker || !name.ends_with(".db"))) {
-    // The broker's user can put a link in the place of a file at any time.
-    const FileDescriptor file(::open(from.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
-    if (file.get() < 0) return os_error(from);
-    ::unlink(to.c_str());
-    fs::copy_file("/proc/self/fd/" + std::to_string(file.get()), to, error);
-  } else if (of_broker) {
-    return {};
-  } else if (S_ISDIR(info.st_mode)) {
-    if (is_present(from / ".dunlin") || info.st_uid == omitted.folders_of) {
-      std::fprintf(stderr, "Warning: this leaves out %s; copy it yourself.\n", from.c_str());
-      return {};
-    }
-    if (::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) return os_error(to);
-    for (const auto& each : fs::directory_iterator(from, error))
-      DUNLIN_TRY(copy_tree(each.path(), to / each.path().filename(), omitted));
-  } else if (S_ISREG(info.st_mode)) {
-    DUNLIN_ASSIGN(auto db, storage::Connection::open(from, SQLITE_OPEN_READONLY));
-    ::unlink(to.c_str());
-    DUNLIN_TRY(storage::vacuum_into(db, to));
-  } else if (S_ISLNK(info.st_mode)) {
-    ::unlink(to.c_str());
-    fs::copy_symlink(from, to, error);
-  } else {
-    return {};
-  }
-  if (error) return {Errc::io, "cannot copy " + from.string() + ": " + error.message()};
-  const bool kept = (S_ISLNK(info.st_mode) || ::chmod(to.c_str(), info.st_mode & 0777) == 0) &&
-                    ::lchown(to.c_str(), info.st_uid, info.st_gid) == 0;
-  if (!kept && errno != EPERM) return os_error(to);
-  return {};
-}
-
 Result<void> copy_settings(const fs::path& from, const fs::path& to, Omitted omitted = {}) {
-  for (const char* const name : {"authority", "authority.unfinished", "authority.backup", "gateway",
-                                 "agent", "run", "offer", "backups", "lost+found"})
+  for (const char* const name :
+       {"authority", "authority.unfinished", "authority.backup", "authority.later",
+        "authority.later.unfinished", "gateway", "agent", "run", "offer", "backups", "lost+found",
+        kCredentialsTimeFile})
     omitted.paths.push_back(from / name);
   std::error_code error;
   for (const auto& each : fs::directory_iterator(from, error))
@@ -166,30 +110,6 @@ Result<void> save_settings(const Installation& from, const fs::path& to) {
     DUNLIN_TRY(copy_tree(file, copy));
   }
   return {};
-}
-
-// A further server has only the authority's certificate, and the files of its broker.
-bool is_first_server(const fs::path& authority) {
-  return is_present(authority / "authority.key") || is_present(authority / "members.db");
-}
-
-// Call this last. Then the authority knows all that the gateway has heard from it.
-Result<void> copy_authority(const fs::path& from, const fs::path& to) {
-  const std::string unfinished = to.string() + ".unfinished";
-  std::error_code ignored;
-  fs::remove_all(unfinished, ignored);
-  DUNLIN_TRY(copy_tree(from / "", unfinished));
-  if (is_first_server(unfinished)) {
-    DUNLIN_ASSIGN(Fleet copy, Fleet::open(unfinished));
-    if (is_present(from / "server")) DUNLIN_TRY(copy.unlock());  // others may have a passphrase
-    DUNLIN_TRY(copy.members().all());
-    DUNLIN_TRY(copy.revocations());
-    // A token may be revoked or used up by the time of a restore.
-    DUNLIN_ASSIGN(auto members,
-                  storage::Connection::open(unfinished + "/members.db", SQLITE_OPEN_READWRITE));
-    DUNLIN_TRY(members.execute("PRAGMA secure_delete = ON; DELETE FROM uses; DELETE FROM tokens"));
-  }
-  return storage::put_in_place(unfinished, to);
 }
 
 // Returns a warning for each folder of a file sink within a data directory.
@@ -233,28 +153,6 @@ Result<void> need_empty(const fs::path& folder) {
     if (each.path().filename() != "lost+found")
       return {Errc::exists, folder.string() + " is not empty; move its contents away"};
   }
-  return {};
-}
-
-Result<void> drop_sessions(const std::string& path) {
-  if (!is_present(path)) return {};
-  DUNLIN_ASSIGN(const std::string text, read_small_file(path));
-  nlohmann::json accounts = parse_json(text);
-  if (!accounts.contains("users")) return {};  // a damaged file admits nobody
-  for (nlohmann::json& user : accounts["users"]) {
-    if (user.contains("sessions")) user["sessions"].clear();
-  }
-  return security::write_private_file(path, accounts.dump() + "\n");
-}
-
-// Gives the file the owner of the data directory.
-Result<void> write_gateway_file(const fs::path& gateway, const char* name, std::string_view text) {
-  const std::string path = gateway / name;
-  DUNLIN_TRY(security::write_private_file(path, text));
-  struct stat owner {};
-  if (::stat(gateway.c_str(), &owner) != 0 ||
-      (::lchown(path.c_str(), owner.st_uid, owner.st_gid) != 0 && errno != EPERM))
-    return os_error(path);
   return {};
 }
 
@@ -338,11 +236,40 @@ Result<fs::path> newest_backup_in(const fs::path& folder) {
   return folder / *names.rbegin();
 }
 
+// Returns this user's nightly backups in a folder. They may be of several gateways.
+std::vector<fs::path> backups_in(const fs::path& folder) {
+  return BackupFolder{{}, folder, "dunlin-*-", 0, {}}.list();
+}
+
+// Gives a restored machine the revocations that have reached its nightly backups, or the neighbours
+// of the restored one. Returns the time up to which it now has them.
+UtcMicros take_later_revocations(const fs::path& backup, const Installation& to) {
+  std::error_code error;
+  std::set<fs::path> folders;
+  for (const fs::path& each : {fs::canonical(backup, error).parent_path(), to.backups,
+                               nightly_folder(to).value_or(fs::path())})
+    folders.insert(fs::canonical(each, error));
+  std::vector<fs::path> others;
+  for (const fs::path& folder : folders) {
+    if (foreign_user(folder) == kNoUser && !can_redirect(kNoUser, folder))
+      std::ranges::copy(backups_in(folder), std::back_inserter(others));
+  }
+  return take_later_credentials(backup, others, {to.gateway, to.authority});
+}
+
+Result<void> restore_log(const fs::path& folder, const fs::path& data_dir) {
+  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder, data_dir));
+  if (!sound)
+    std::puts("The backup is damaged. The program will repair it; then see `dunlin fleet gaps`.");
+  return is_of_gateway(folder) ? note_restore(data_dir) : Result<void>();
+}
+
 Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
   Installation to = Installation::of(paths);
   if (!paths.systemd) to.gateway = paths.gateway;
-  const fs::path data = folder / "gateway";
-  const bool has_authority = is_present(folder / "authority/authority.crt");
+  const CredentialFolders saved = CredentialFolders::of_backup(folder);
+  const fs::path& data = saved.gateway;
+  const bool has_authority = is_present(saved.authority / "authority.crt");
   if (!is_present(data / kLogFile) ||
       (!has_authority && is_present(folder / "gateway.d/00-server.toml")))
     return {Errc::not_found, folder.string() + " is no complete backup: " + last_os_error()};
@@ -350,13 +277,15 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
   DUNLIN_TRY(need_empty(to.gateway));
   std::error_code ignored;
   fs::create_directories(paths.config, ignored);
+  UtcMicros credentials_at = 0;
   const Result<void> copied = [&]() -> Result<void> {
-    DUNLIN_TRY(restore_data(data, to.gateway));
+    DUNLIN_TRY(restore_log(data, to.gateway));
     DUNLIN_TRY(copy_settings(folder, paths.config));
     if (paths.systemd) restore_group(paths.config);
     DUNLIN_TRY(adjust_data_dir(paths, to));
+    if (has_authority) DUNLIN_TRY(copy_authority(saved.authority, to.authority));
+    credentials_at = take_later_revocations(folder, to);
     if (!has_authority) return keep_name(paths, to, data);
-    DUNLIN_TRY(copy_authority(folder / "authority", to.authority));
     if (!is_first_server(to.authority)) return {};
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(to.authority));
     DUNLIN_TRY(fleet.begin_recovery());
@@ -379,13 +308,12 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
           : "dunlin-gateway run --config " + to.config.string();
   std::printf(
       "Restored the backup. Start it with `%s`.\n"
-      "Members, users, passwords and access tokens are those of the backup.\n"
-      "Repeat every later revocation, removal and change of a password, unless a further "
-      "server\nhas them.\n"
+      "Revocations, users, passwords and access tokens are as of %s.\n"
+      "Repeat every later change of them, unless a further server has it.\n"
       "All join tokens and sessions have ended.\n"
-      "The configuration is the backup's, with its channels, sinks, `max_age` and "
-      "`max_bytes`.\n%s",
-      start.c_str(), storage::restore_warning(data).c_str());
+      "The configuration is the backup's, with its sinks, `max_age` and `max_bytes`.\n%s",
+      start.c_str(), utc_second_text(credentials_at).c_str(),
+      storage::restore_warning(data).c_str());
   return {};
 }
 
@@ -407,8 +335,10 @@ Result<std::uint64_t> write_backup(const Installation& from, const fs::path& fol
     std::fputs("Damage has cost readings; see `dunlin fleet gaps`. Keep your older backups.\n",
                stderr);
   DUNLIN_TRY(security::write_private_file(data / fleet::kRestoreTimesFile, began));
-  DUNLIN_TRY(drop_sessions(data / kUsersFile));
+  DUNLIN_TRY(security::write_private_file(folder / kCredentialsTimeFile, began));
+  DUNLIN_TRY(drop_sessions(data));
   DUNLIN_TRY(save_settings(from, folder));
+  // The authority comes last, so that it knows all that the gateway has heard from it.
   if (!from.authority.empty() && is_first_server(from.authority)) {
     DUNLIN_ASSIGN(const Fleet locked, Fleet::open(from.authority));
     DUNLIN_TRY(copy_authority(from.authority, folder / "authority"));
@@ -497,8 +427,52 @@ fs::path wanted_folder(const Installation& from, fs::path named) {
   return (fs::absolute(named, ignored) / "").lexically_normal().parent_path();
 }
 
+// Tries all backups in a folder, and returns the last error.
+Result<void> update_backups_in(const Installation& of, const fs::path& folder) {
+  // This lock is not that of lock_backups(), so that a revocation waits for no running backup.
+  const FileDescriptor lock(::open(folder.c_str(), O_RDONLY | O_CLOEXEC));
+  ::flock(lock.get(), LOCK_EX);
+  const UtcMicros now = utc_now();
+  Result<void> outcome;
+  for (const fs::path& each : backups_in(folder)) {
+    const Result<void> done = update_credentials({of.gateway, of.authority}, each, now);
+    if (!done.ok() && is_present(each)) outcome = done;  // a running backup deletes old ones
+  }
+  return outcome;
+}
+
+// The default folder may have backups even if the configuration names another one.
+Result<void> update_backups(const Installation& of) {
+  const Result<fs::path> named = nightly_folder(of);
+  Result<void> outcome = named.ok() ? Result<void>() : Result<void>(named.error());
+  const fs::path standard = wanted_folder(of, {});
+  for (const fs::path& each : std::set<fs::path>{standard, named.value_or(standard)}) {
+    if (!is_present(each)) continue;
+    const Result<fs::path> folder =
+        each == standard ? default_folder(of) : safe_folder(each, foreign_user(of.gateway));
+    if (!folder.ok() && folder.error().code == Errc::untrusted) continue;  // we save nothing there
+    const Result<void> done =
+        folder.ok() ? update_backups_in(of, *folder) : Result<void>(folder.error());
+    if (!done.ok()) outcome = done;
+  }
+  return outcome;
+}
+
+// Does nothing unless the authority in `folder` belongs to a server.
+Result<void> update_backups_of_fleet(const std::string& folder) {
+  std::error_code unknown;
+  const fs::path authority = fs::canonical(folder, unknown);
+  const bool of_dir =
+      authority.filename() == "authority" && is_present(authority.parent_path() / "gateway.toml");
+  const Result<ServerPaths> paths = ServerPaths::of(of_dir ? authority.parent_path().string() : "");
+  if (!paths.ok() || !fs::equivalent(paths->authority, authority, unknown)) return {};
+  return update_backups(Installation::of(*paths));
+}
+
 // Nothing that the gateway can write decides the folder or the number of backups.
 Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlohmann::json& out) {
+  if (request == daemon::BackupRequest::credentials) return update_backups(from);
+  lower_priority(::getpid(), kBackgroundNiceness);
   DUNLIN_ASSIGN(config::Document document, daemon::load_document(from.config));
   config::Table table = document.root().table("backup");
   const uid_t user = foreign_user(from.gateway);
@@ -522,6 +496,8 @@ Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlo
   Result<void> done = backups.prune();
   if (done.ok() && request != daemon::BackupRequest::prune)
     done = backups.save(daemon::backup_date(), request == daemon::BackupRequest::now);
+  // A revocation may have come while the backup was running.
+  if (done.ok() && request != daemon::BackupRequest::prune) done = update_backups(from);
   for (const fs::path& each : backups.list()) {
     if (struct stat info{}; ::stat(each.c_str(), &info) == 0)
       out["saved"] = std::max(out["saved"].get<std::int64_t>(), std::int64_t{info.st_mtime});
@@ -534,11 +510,33 @@ void answer_request(const Installation& from, int client) {
   daemon::BackupRequest request{};
   pollfd readable{client, POLLIN, 0};
   if (::poll(&readable, 1, 60'000) != 1 || ::read(client, &request, 1) != 1) return;
+  if ((readable.revents & POLLHUP) != 0) return;  // the gateway has ended
   nlohmann::json out{{"saved", 0}};
   if (const Result<void> done = fulfil(from, request, out); !done.ok())
     out["error"] = done.error().context;
   const std::string text = out.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   (void)::send(client, text.data(), text.size(), MSG_NOSIGNAL);
+}
+
+// Gives each request a process, as systemd does, so that a revocation waits for no running backup.
+Result<void> answer_requests(const ServerPaths& paths) {
+  constexpr int kRunningMax = 4;
+  DUNLIN_ASSIGN(const auto socket,
+                node::LocalSocket::listen(paths.run, "backup.sock", SOCK_STREAM));
+  ::chmod((paths.run / "backup.sock").c_str(), 0666);  // the folder admits only the gateway
+  pollfd readable{socket.fd(), POLLIN, 0};
+  for (int running = 0;;) {
+    while (::waitpid(-1, nullptr, running < kRunningMax ? WNOHANG : 0) > 0) running -= 1;
+    if (::poll(&readable, 1, running > 0 ? 1000 : -1) != 1) continue;
+    const FileDescriptor client = socket.accept();
+    if (client.get() < 0) continue;
+    const pid_t child = ::fork();  // this process has one thread
+    if (child > 0) running += 1;
+    if (child != 0) continue;
+    ::prctl(PR_SET_PDEATHSIG, static_cast<unsigned long>(SIGKILL));
+    answer_request(Installation::of(paths), client.get());
+    ::_exit(0);
+  }
 }
 
 }  // namespace
@@ -607,11 +605,28 @@ Result<void> back_up(const Installation& from, const std::string& folder) {
   return {};
 }
 
-Result<void> restore_data(const std::string& folder, const std::string& data_dir) {
-  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder, data_dir));
-  if (!sound)
-    std::puts("The backup is damaged. The program will repair it; then see `dunlin fleet gaps`.");
-  return is_of_gateway(folder) ? note_restore(data_dir) : Result<void>();
+Result<void> restore_data(const std::string& folder, const std::string& data_dir,
+                          const std::string& config_file) {
+  DUNLIN_TRY(restore_log(folder, data_dir));
+  if (!is_of_gateway(folder)) return {};
+  Installation to = Installation::of(data_dir, config_file);
+  to.gateway = data_dir;
+  to.authority.clear();  // it stays as it is, and may be running
+  std::error_code ignored;
+  take_later_revocations(fs::canonical(folder, ignored).parent_path(), to);
+  return {};
+}
+
+Result<void> spread_revocations(Fleet fleet) {
+  const std::string folder = fleet.folder();
+  // The temporary Fleet ends with this statement, so its lock is free even after an early error.
+  Result<void> published = Fleet(std::move(fleet)).publish();
+  if (const Result<void> updated = update_backups_of_fleet(folder); !updated.ok())
+    std::fprintf(stderr,
+                 "Warning: the revocation has not reached the nightly backups: %s.\n"
+                 "Run `dunlin fleet publish` to try again.\n",
+                 updated.error().context.c_str());
+  return published;
 }
 
 bool is_of_gateway(const std::string& data_dir) {
@@ -637,24 +652,15 @@ Result<void> restore_backup(const ServerPaths& paths, const std::string& folder)
 }
 
 Result<void> serve_backups(const std::vector<std::string>& arguments) {
-  lower_priority(::getpid(), kBackgroundNiceness);
   if (arguments.size() == 2) {
+    ::prctl(PR_SET_PDEATHSIG, static_cast<unsigned long>(SIGKILL));
     answer_request(Installation::of(arguments[0], arguments[1]), STDIN_FILENO);
     return {};
   }
   DUNLIN_ASSIGN(const ServerPaths paths, ServerPaths::of(arguments.empty() ? "" : arguments[0]));
-  if (paths.systemd) {
-    answer_request(Installation::of(paths), STDIN_FILENO);
-    return {};
-  }
-  DUNLIN_ASSIGN(const auto socket,
-                node::LocalSocket::listen(paths.run, "backup.sock", SOCK_STREAM));
-  ::chmod((paths.run / "backup.sock").c_str(), 0666);  // the folder admits only the gateway
-  for (pollfd readable{socket.fd(), POLLIN, 0};;) {
-    if (::poll(&readable, 1, -1) != 1) continue;
-    if (const FileDescriptor client = socket.accept(); client.get() >= 0)
-      answer_request(Installation::of(paths), client.get());
-  }
+  if (!paths.systemd) return answer_requests(paths);
+  answer_request(Installation::of(paths), STDIN_FILENO);
+  return {};
 }
 
 }  // namespace dunlin::server

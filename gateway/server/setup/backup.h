@@ -1,6 +1,7 @@
 #pragma once
 
 #include "dunlin/role.h"
+#include "gateway/server/authority/fleet_folder.h"
 #include "gateway/server/setup/server.h"
 
 // The backup of a gateway, which may be a server (docs/guides/operate.md). It is a folder with the
@@ -31,12 +32,19 @@ Result<void> check_room_for_backup(const std::string& config, const std::string&
 // running. The folder "-" stands for a tar archive on standard output.
 Result<void> back_up(const Installation& from, const std::string& folder);
 // Does the reverse, and starts nothing. Returns `exists` rather than replace an authority or data.
+// Takes later revocations from the nightly backups on this machine, as does restore_data().
 Result<void> restore_backup(const ServerPaths& paths, const std::string& folder);
 
 // Restores only a data directory, from the snapshot of an agent or from a backup's `gateway`.
-Result<void> restore_data(const std::string& folder, const std::string& data_dir);
+// `config_file` may be empty.
+Result<void> restore_data(const std::string& folder, const std::string& data_dir,
+                          const std::string& config_file);
 // Returns whether a data directory, or its copy, is a gateway's. Returns false if it is unreadable.
 bool is_of_gateway(const std::string& data_dir);
+
+// Calls Fleet::publish(), and returns its result. If the fleet's folder belongs to a server, also
+// brings the revocations to its nightly backups, and prints a warning if that fails.
+Result<void> spread_revocations(Fleet fleet);
 
 // Runs `dunlin __backup`, which answers a gateway (common/daemon/backup_request.h). `arguments` are
 // - nothing: one request on standard input, for the gateway of systemd;
