@@ -13,7 +13,7 @@ namespace {
 
 // - A Distributed table must not acknowledge rows that only wait in its queue.
 // - ClickHouse remembers the blocks that it has stored, and would drop those that we send again
-//   after a restore.
+//   after a restore. run_insert() says the same to newer servers.
 // - All queries use the same replica of a shard while it lives, so they see our own writes.
 // - An error must come as a status, and not in the middle of an answer.
 constexpr char kSettings[] =
@@ -125,8 +125,9 @@ std::string Client::table(std::string_view name) const {
   return sql_name(database_) + "." + sql_name(name);
 }
 
-Result<std::string> Client::post(std::string_view body) {
-  const RemoteServer::Post request{.path = kSettings,
+Result<std::string> Client::post(std::string_view body,
+                                 const std::optional<std::string>& settings) {
+  const RemoteServer::Post request{.path = kSettings + settings.value_or(""),
                                    .headers = {"Content-Type: application/octet-stream"},
                                    .body = body,
                                    .answer_bytes_max = 256 << 20};
@@ -137,7 +138,7 @@ Result<std::string> Client::post(std::string_view body) {
     return !answer.ok() && (answer.error().code == Errc::not_connected ||
                             (answer.error().code == Errc::timeout && !answered_));
   };
-  for (std::size_t tried = 1; tried < server_.urls() && is_down(); ++tried)
+  for (std::size_t tried = 1; !settings && tried < server_.urls() && is_down(); ++tried)
     answer = server_.post(request, stop_);
   if (!answer.ok())
     return {answer.error().code, "no answer from ClickHouse: " + answer.error().context};
@@ -162,7 +163,22 @@ Result<void> Client::insert(const std::string& name, NativeBlock& block) {
   if (block.rows == 0) return {};
   std::string sql;
   prepare_insert(name, block, sql);
-  return run(sql);
+  return run_insert(sql);
+}
+
+// Since ClickHouse 26.2, deduplicate_insert overrides insert_deduplicate, and is on by default.
+// Older servers refuse that setting. We ask those before each insert, because they may be upgraded.
+Result<void> Client::run_insert(const std::string& sql) {
+  if (newer_url_ != server_.url()) {
+    DUNLIN_ASSIGN(const std::vector<Row> found,
+                  select("SELECT name FROM system.settings WHERE name = 'deduplicate_insert'", 1));
+    newer_url_ = found.empty() ? std::string() : server_.url();
+  }
+  const Result<std::string> answer =
+      post(sql, std::string(newer_url_.empty() ? "" : "&deduplicate_insert=disable"));
+  if (answer.ok()) return {};
+  newer_url_.clear();  // an older server may have taken its place
+  return answer.error();
 }
 
 void Client::prepare_insert(const std::string& name, NativeBlock& block, std::string& sql) const {

@@ -4,6 +4,7 @@
 #include <charconv>
 #include <cstring>
 #include <list>
+#include <optional>
 
 #include "gateway/remote_server.h"
 
@@ -97,18 +98,23 @@ class Client {
   Result<void> insert(const std::string& table, NativeBlock& block);
   // Replaces `sql` with the statement that insert() would run.
   void prepare_insert(const std::string& table, NativeBlock& block, std::string& sql) const;
+  // Runs such a statement, so that ClickHouse stores a block that it has seen before, too.
+  Result<void> run_insert(const std::string& sql);
 
   const std::string& database() const { return database_; }
   // Returns the quoted name of a table with its database.
   std::string table(std::string_view name) const;
 
  private:
-  Result<std::string> post(std::string_view body);
+  // `settings` continue the URL's query. They may hold only for the present server, so a request
+  // that has them tries no other one.
+  Result<std::string> post(std::string_view body, const std::optional<std::string>& settings = {});
 
   RemoteServer server_;
   const std::string database_;
   const std::stop_token stop_;
   bool answered_ = false;  // some server has answered
+  std::string newer_url_;  // of the last server that has known the setting deduplicate_insert
 };
 
 }  // namespace dunlin::gateway::clickhouse

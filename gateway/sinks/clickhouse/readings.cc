@@ -401,8 +401,8 @@ Result<Output::Refused> Readings::write(const Batch& batch) {
       Sender& sender = senders_[turn];
       client_.prepare_insert(schema_.all(table), block.native, sender.sql);
       recycled_ = std::move(block.native.columns);
-      inserts[turn] =
-          std::async(std::launch::async, [&sender] { return sender.client.run(sender.sql); });
+      inserts[turn] = std::async(std::launch::async,
+                                 [&sender] { return sender.client.run_insert(sender.sql); });
     }
   }
   for (auto& insert : inserts) {
