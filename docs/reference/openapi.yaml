@@ -815,7 +815,7 @@ paths:
                 nodes: {$ref: "#/components/schemas/Texts"}
                 labels: {type: object, additionalProperties: {type: boolean}}
                 force: {type: boolean, description: Skips the check of the resulting settings.}
-                confirm: {type: boolean, description: Accepts that devices are unreachable for over a day.}
+                confirm: {type: boolean, description: "Accepts that a customer gains earlier readings, or that devices are unreachable for over a day."}
       responses: *object
   /v1/table-grants:
     get: {operationId: listTableGrants, tags: [management, gateway], summary: Lists the devices with a grant of the shared tables and those that lack one., responses: *rows}

@@ -18,6 +18,7 @@
 #include "common/series/corrections/replacements.h"
 #include "common/series/device_labels.h"
 #include "gateway/manage/controller.h"
+#include "gateway/manage/customer_gains.h"
 
 namespace dunlin::gateway {
 
@@ -62,7 +63,7 @@ Result<json> post_settings(const Context& context, const SettingsWriter& writer,
   return warnings.empty() ? json::object() : json{{"warnings", warnings}};
 }
 
-Result<json> post_labels(const Context& context, const SettingsWriter& writer,
+Result<json> post_labels(const Context& context, Guard& guard, const SettingsWriter& writer,
                          const PlanWriter& plan, const http::Request& request) {
   constexpr std::size_t kLabelsMax = 32;
   Body body(request);
@@ -101,8 +102,19 @@ Result<json> post_labels(const Context& context, const SettingsWriter& writer,
   }
   json answer{{"changed", changed.size()}};
   if (changed.empty()) return answer;
-  DUNLIN_ASSIGN(const auto warnings, writer.check_labels(changed, consent));
-  if (!warnings.empty()) answer["warnings"] = warnings;
+  const auto warnings = writer.check_labels(changed, consent);
+  if (!warnings.ok() && warnings.error().reason != inputs::kNeedsConfirmation)
+    return warnings.error();
+  if (!consent.confirm) {
+    DUNLIN_ASSIGN(const std::string gains, gains_by_labels(context, guard, changed));
+    // One confirmation answers both questions, so the user must see both.
+    if (!gains.empty())
+      return Error{Errc::invalid_argument,
+                   gains + (warnings.ok() ? "" : ". Also, " + warnings.error().context),
+                   inputs::kNeedsConfirmation};
+  }
+  if (!warnings.ok()) return warnings.error();
+  if (!warnings->empty()) answer["warnings"] = *warnings;
   DUNLIN_TRY(plan.put_labels(changed));
   return answer;
 }
@@ -242,59 +254,6 @@ Result<json> pause_rollout(const PlanWriter& plan, const http::Request& request)
   return json::object();
 }
 
-// Returns whether a user or token may be limited to this label. Other gateways have tokens of their
-// own, which this node does not know.
-Result<bool> may_have_customer(const node::NodeReport& report, Guard& guard,
-                               const std::string& label) {
-  const auto is_other_gateway = [&](const replication::NodeStatus& each) {
-    return each.role == Role::gateway && each.node != report.self && !each.revoked;
-  };
-  DUNLIN_ASSIGN(const bool here, guard.has_customer(label));
-  return here || std::ranges::any_of(report.nodes, is_other_gateway);
-}
-
-// Returns the labels whose customers would gain readings of the board `from`, if it became one
-// device with the board `with`. That device has the labels and the history of both.
-Result<std::set<std::string>> gaining_labels(const Context& context, Guard& guard,
-                                             const NodeId& from, const NodeId& with) {
-  DUNLIN_ASSIGN(const auto devices, series::Replacements::beside(context.log_path()));
-  DUNLIN_ASSIGN(series::DeviceLabels labels, series::DeviceLabels::beside(context.log_path()));
-  const std::string source = devices.present(from.to_string());
-  const node::NodeReport report = context.node().gaps_report();
-  std::set<std::string> gaining;
-  for (const std::string& label : labels.by_node[devices.present(with.to_string())]) {
-    DUNLIN_ASSIGN(const bool matters, may_have_customer(report, guard, label));
-    if (matters && !labels.by_node[source].contains(label)) gaining.insert(label);
-  }
-  if (gaining.empty()) return gaining;
-  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
-  const Result<query::Table> found = reader.query(
-      std::string(fleet::kFindSensorReading) + " AND node = ? LIMIT 1", SqlValues{source});
-  // After an error, such as a timeout, the board may have readings.
-  if (found.ok() && found->rows.empty()) gaining.clear();
-  return gaining;
-}
-
-Result<void> check_no_customer_gains(const Context& context, Guard& guard, const NodeId& old_node,
-                                     const NodeId& new_node) {
-  DUNLIN_ASSIGN(const auto of_new, gaining_labels(context, guard, new_node, old_node));
-  DUNLIN_ASSIGN(const auto of_old, gaining_labels(context, guard, old_node, new_node));
-  if (of_new.empty() && of_old.empty()) return {};
-  std::string gains;
-  if (!of_new.empty())
-    gains = "customers with the label " + joined(of_new, " or ") +
-            " would see the earlier readings of the new board";
-  if (!of_old.empty())
-    gains += (gains.empty() ? "" : ", and ") +
-             ("customers with the label " + joined(of_old, " or ")) +
-             " would see all readings of the old board";
-  return Error{Errc::invalid_argument,
-               gains +
-                   ". To prevent that, erase the new board first: stop its agent, empty its data "
-                   "directory, and add it again as a new device without labels",
-               inputs::kNeedsConfirmation};
-}
-
 Result<json> put_replacement(const Context& context, Guard& guard, const PlanWriter& plan,
                              const http::Request& request) {
   Body body(request);
@@ -305,7 +264,11 @@ Result<json> put_replacement(const Context& context, Guard& guard, const PlanWri
   DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(name_in_path(request)));
   DUNLIN_ASSIGN(const NodeId new_node, NodeId::from_string(successor));
   if (old_node == new_node) return {Errc::invalid_argument, "a board cannot replace itself"};
-  if (!confirmed) DUNLIN_TRY(check_no_customer_gains(context, guard, old_node, new_node));
+  if (!confirmed) {
+    DUNLIN_ASSIGN(const std::string gains,
+                  gains_by_replacement(context, guard, old_node, new_node));
+    if (!gains.empty()) return Error{Errc::invalid_argument, gains, inputs::kNeedsConfirmation};
+  }
   DUNLIN_TRY(plan.replace_board(old_node, new_node, name));
   return json::object();
 }
@@ -451,7 +414,8 @@ void add_plan_endpoints(Context& context, const SettingsWriter& settings) {
     return std::bind_front(change, std::cref(context), more...);
   };
   add_plan_route(context, "POST", "/v1/settings", with_context(post_settings, std::cref(settings)));
-  add_plan_route(context, "POST", "/v1/labels", with_context(post_labels, std::cref(settings)));
+  add_plan_route(context, "POST", "/v1/labels",
+                 with_context(post_labels, std::ref(api_of(context).guard()), std::cref(settings)));
   add_plan_route(context, "POST", "/v1/metadata", with_context(post_metadata));
   add_plan_route(context, "POST", "/v1/commands", with_context(post_command));
   add_plan_route(context, "POST", "/v1/rollouts", with_context(post_rollout));

@@ -320,7 +320,7 @@ def access_follows_changes(rig, server, baker):
     count = "SELECT count(DISTINCT device) FROM latest('*')"
     server.dunlin("label", "remove", "baker-pi", "baker")
     same("without a device", (baker.viewer.sql(count), baker.viewer.ask("/v1/status")["nodes"]), ([[0]], []))
-    server.dunlin("label", "add", "baker-pi", "baker")
+    server.dunlin("label", "add", "baker-pi", "baker", "--yes")
     same("with the device", baker.viewer.sql(count), [[1]])
     for path, body in (("/v1/users/baker", {"role": "operator"}), ("/v1/users/baker", {"labels": None}),
                        ("/v1/tokens", {"name": "both", "read": True, "write": True, "labels": ["baker"]})):
