@@ -16,7 +16,6 @@
 #include "common/feature/credential_backups.h"
 #include "common/http/json_text.h"
 #include "common/node/local_socket.h"
-#include "common/security/bundle.h"
 
 namespace dunlin::gateway {
 
@@ -251,16 +250,10 @@ class BackupSchedule {
 // Asks for a backup each night, and when a user wants one (docs/guides/operate.md).
 Feature backup_feature(config::Table& root) {
   config::Table table = root.table("backup");
-  // Without the key, a server uses the default folder of `dunlin __backup`.
-  const std::optional<bool> wanted =
-      table.has("folder") ? std::optional(!table.path("folder").empty()) : std::nullopt;
+  // Without the key, `dunlin __backup` uses its default folder.
+  const bool nightly = !table.has("folder") || !table.path("folder").empty();
   (void)table.integer("keep", 7, 1, 10'000);  // `dunlin __backup` applies it
-  if (wanted != true && table.has("keep") && !root.has("authority"))
-    table.add_error("keep", "needs a folder");
-  return {.start = [wanted](Context& context) -> Result<void> {
-    DUNLIN_ASSIGN(const auto member, security::load_membership(context.config().database.data_dir));
-    const bool nightly = wanted.value_or(
-        member && member->addresses.servers.find(member->certificate.node()) != nullptr);
+  return {.start = [nightly](Context& context) -> Result<void> {
     BackupSchedule& schedule = context.keep(std::make_unique<BackupSchedule>(context, nightly));
     context.route("GET", "/v1/backup", Permission::read,
                   [&schedule](const http::Request&) { return schedule.describe(false); });

@@ -80,8 +80,7 @@ export async function startHome(fleet) {
   const guide = fs.readFileSync('../../docs/guides/home.md', 'utf8');
   const [[, start], [, inputs]] = guide.matchAll(/```toml\n(.*?)```/gs);
   const toml = (start + inputs).replaceAll(':1883', `:${broker}`)
-    .replace('0.0.0.0:8088', `${HOST}:${station}`).replace('0.0.0.0:7443', `${HOST}:${https}`)
-    .replace('/var/lib/dunlin-backups', `${fleet.folder}/backups`);
+    .replace('0.0.0.0:8088', `${HOST}:${station}`).replace('0.0.0.0:7443', `${HOST}:${https}`);
   if (toml.includes('"/var/lib/')) throw new Error('the guide names another folder of the system');
   const home = await fleet.gateway({ name: 'home', locked: true,
     toml: `${toml}\n[[track]]\nname = "samples"\nflush_interval = "100ms"` });

@@ -114,8 +114,8 @@ for (const phone of [false, true]) {
     await visit('Storage');
     await shows(page, 'tr:has-text("shelly") [data-label=Retention]', ['forever']);
     await shows(page, 'main p', /The last backup was saved/);
-    const stamps = () => fs.readdirSync(`${fleet.folder}/backups`).filter(name => /\d$/.test(name))
-      .map(name => fs.statSync(`${fleet.folder}/backups/${name}`, { throwIfNoEntry: false })?.mtimeMs);
+    const stamps = () => fs.readdirSync(`${fleet.folder}/home/backups`).filter(name => /\d$/.test(name))
+      .map(name => fs.statSync(`${fleet.folder}/home/backups/${name}`, { throwIfNoEntry: false })?.mtimeMs);
     const [nightly] = stamps();
     await press('Back up now');
     await eventually(async () => stamps()[0] > nightly);

@@ -113,9 +113,13 @@ std::string Member::configuration() const {
 
 Result<void> Member::start() {
   const std::size_t started = events("started").size();
+  // Nightly backups would cost each test time, and room on its small disks.
+  std::vector<std::string> variables = options_.environment;
+  if (options_.gateway && options_.more.find("[backup]") == std::string::npos)
+    variables.emplace_back("DUNLIN_BACKUP__FOLDER=");
   DUNLIN_ASSIGN(process_, ChildProcess::start({.program = program(),
                                                .args = {"run", "--config", config_},
-                                               .env = options_.environment,
+                                               .env = variables,
                                                .output_file = folder_.file(options_.name + ".log"),
                                                .stdin_pipe = options_.stdin_pipe}));
   return await_start(started);

@@ -76,11 +76,16 @@ class Rig(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
-    def start_node(self, role, name, config, programs=None, prefix=(), **more):
+    def start_node(self, role, name, config, programs=None, prefix=(), nightly=False, **more):
         """Starts an agent or a gateway, and does not wait for it. `prefix` goes before the command.
 
         Use Node, unless the configuration comes from elsewhere or the node must not serve HTTP.
+        A gateway saves nightly backups only with `nightly`, or if its file mentions them. They would
+        cost each test time, and room on its small disks.
         """
+        file = self.folder / config
+        if role == "gateway" and not nightly and not (file.is_file() and b"backup" in file.read_bytes()):
+            more.setdefault("DUNLIN_BACKUP__FOLDER", "")
         program = (programs or self.programs) / f"dunlin-{role}"
         return self.start(name, *prefix, program, "run", "--config", config, **more)
 

@@ -16,17 +16,6 @@ const toml = (value: string) => JSON.stringify(value);
 export const isLoopback = (address: string) =>
   /^(\w+:\/\/)?(localhost|127(\.\d+){3}|\[::1\])(:\d+)?\/?$/.test(address);
 
-// Returns the command that saves a file in a folder of /etc/dunlin.
-export const saveFile = (path: string, lines: string[]) => [
-  `sudo mkdir -p /etc/dunlin/${path.split("/")[0]}`,
-  `sudo tee /etc/dunlin/${path} > /dev/null <<'END'`,
-  ...lines, "END",
-].join("\n");
-
-// A restart also starts a service, and makes one that runs already read its new files.
-export const restart = (service: string) =>
-  `sudo systemctl enable ${service}\nsudo systemctl restart ${service}`;
-
 // Each function returns what a program needs to write to `url`. `token` may be empty.
 export const writers = {
   curl: (url: string, token: string) =>

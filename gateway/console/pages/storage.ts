@@ -1,11 +1,10 @@
 // Shows the size of each stream, and changes the policies of retention.
 import { Rows, records, request, send, session } from "../api";
-import { ask, copyable, field, notify } from "../dialog";
+import { ask, field, notify } from "../dialog";
 import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
 import { ago, isAlone, status } from "../fleet";
 import { bytes, count, number } from "../format";
 import { Page } from "../page";
-import { restart, saveFile } from "./joining";
 import { shortLists } from "./short_list";
 
 interface Policy {
@@ -83,7 +82,7 @@ function quota() {
 
 interface Backup { nightly: boolean; running: boolean; saved: number; folder: string; error: string }
 
-// Tells when the last backup was saved, and how to get one now or each night.
+// Tells when the last backup was saved, and lets an administrator save one now.
 function backupState(state: Backup, changed: () => unknown): Child {
   const start = () => send("POST", "v1/backup", {}).then(changed, error => notify(error.message));
   const machine = isAlone() ? "the machine that runs Dunlin" : "the gateway's machine";
@@ -93,9 +92,7 @@ function backupState(state: Backup, changed: () => unknown): Child {
       : "None is saved yet."),
     !state.running && state.error !== "" && h("p", { class: "error" }, `The backup has failed: ${state.error}.`),
     session.may_admin && h("div", { class: "row" }, button("Back up now", start, { disabled: state.running })),
-    !state.nightly && [h("p", {}, "For a backup each night, run this on that machine:"),
-      copyable(saveFile("gateway.d/backup.toml",
-        ["[backup]", 'folder = "/var/lib/dunlin-backups"']) + `\n${restart("dunlin-gateway")}`)]];
+    !state.nightly && h("p", {}, "The configuration turns nightly backups off.")];
 }
 
 export function storage(page: Page) {
