@@ -144,15 +144,14 @@ def test_a_restored_server_keeps_revoked_devices_out(server):
     server.ask("/v1/backup", method="POST")
     server.ask("/v1/members/revoke", {"node": stolen[0].id, "invalidate_all": True})
     same("revoked", [revoked_in(rig, each) for each in (older, newest)], [["by-http"]] * 2)
-    server.stop()
 
-    # No gateway runs, so the commands have to update the backups themselves.
+    # These commands do not go through the gateway.
     for command in ("device", "revoke", "by-command", "--invalidate-all"), ("fleet", "rotate"):
-        said = rig.run("dunlin", *command, "--dir", server.dir / "authority").stderr
-        expect("not published" in said and "Warning" not in said, said)
+        rig.dunlin(*command, "--dir", server.dir / "authority")
     same("revoked", [revoked_in(rig, each) for each in (older, newest)], [["by-command", "by-http"]] * 2)
     same("the operator's key", (older / "authority/operator.key").read_text(),
          (server.dir / "authority/operator.key").read_text())
+    server.stop()
 
     # A crash has come between the two steps that replace the authority of a backup.
     (older / "authority").rename(older / "authority.later")
@@ -168,3 +167,25 @@ def test_a_restored_server_keeps_revoked_devices_out(server):
         with pytest.raises(Failure):
             each.connect(server.broker_port)
     same("the join token", Joiner(rig, "late").join(code), "token_unknown")
+
+
+def test_a_restore_keeps_the_readings_of_a_gateway_whose_key_is_revoked(server):
+    def start_with_a_new_key():
+        said = rig.run("dunlin", "server", "--dir", server.dir, "--host", "127.0.0.1").stderr
+        expect("--admit-gateway" in said, said)
+        server.start("--admit-gateway", said.split()[-1])
+
+    rig = server.rig
+    server.write("air t=21.5")
+    rig.eventually(lambda: expect(server.sql("SELECT 1 FROM samples WHERE stream = 'air'"), "no reading"))
+    backup = back_up(server)
+    server.stop()
+    shutil.rmtree(server.data)
+    start_with_a_new_key()
+    rig.eventually(lambda: same("revoked", revoked_in(rig, backup), ["server"]))
+    server.stop()
+    for part in "authority", "gateway":
+        shutil.rmtree(server.dir / part)
+    rig.dunlin("server", "restore", backup, "--dir", server.dir)
+    start_with_a_new_key()
+    same("readings", server.sql("SELECT t FROM air"), [[21.5]])

@@ -264,6 +264,20 @@ Result<void> restore_log(const fs::path& folder, const fs::path& data_dir) {
   return is_of_gateway(folder) ? note_restore(data_dir) : Result<void>();
 }
 
+// `dunlin server --admit-gateway` may have revoked the key of the backup's gateway. A server cannot
+// start with that key, but a new one keeps the readings.
+Result<void> drop_revoked_key(Fleet& restored, const fs::path& data) {
+  DUNLIN_ASSIGN(const auto revoked, restored.revocations());
+  const Result<std::string> pem = read_small_file(security::key_file(data));
+  const auto key = security::NodeKey::from_pem(pem.value_or(""));
+  if (!key.ok() || !revoked.contains((*key)->node())) return {};
+  for (const std::string& file : {security::certificate_file(data), security::key_file(data)}) {
+    if (::unlink(file.c_str()) != 0 && errno != ENOENT) return os_error(file);
+  }
+  std::puts("The key of the backup's gateway is revoked, so `dunlin server` will offer a new one.");
+  return {};
+}
+
 Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
   Installation to = Installation::of(paths);
   if (!paths.systemd) to.gateway = paths.gateway;
@@ -288,6 +302,7 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
     if (!has_authority) return keep_name(paths, to, data);
     if (!is_first_server(to.authority)) return {};
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(to.authority));
+    DUNLIN_TRY(drop_revoked_key(fleet, to.gateway));
     DUNLIN_TRY(fleet.begin_recovery());
     if (!Fleet::is_recovering(to.authority)) return {};
     return write_gateway_file(to.gateway, kRecoveringFile, "");
