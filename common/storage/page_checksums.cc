@@ -11,6 +11,7 @@
 
 #include "common/base/request_budget.h"
 #include "common/core/codec/checksum.h"
+#include "common/storage/wal_locks.h"
 
 namespace dunlin::storage {
 
@@ -30,6 +31,7 @@ struct alignas(8) CheckedFile : sqlite3_file {
   bool in_checkpoint;
   bool temporary;  // has no checksums, and counts against the running request
   RequestBudget::File room;
+  WalLocks wal_locks;
 
   sqlite3_file* inner() { return reinterpret_cast<sqlite3_file*>(this + 1); }
 
@@ -109,6 +111,11 @@ int control_checked(sqlite3_file* handle, int operation, void* argument) {
   return call_inner<&sqlite3_io_methods::xFileControl>(handle, operation, argument);
 }
 
+int lock_wal(sqlite3_file* handle, int first, int count, int flags) {
+  auto& file = *static_cast<CheckedFile*>(handle);
+  return file.wal_locks.change(file.inner(), first, count, flags);
+}
+
 // A commit would normally begin in the block of the disk where the last one has ended, and write
 // that block again. Without "powersafe overwrite", SQLite pads each durable commit to the end of
 // a block. That writes fewer blocks, and a power cut cannot tear one that holds an earlier commit.
@@ -140,7 +147,7 @@ const sqlite3_io_methods kCheckedMethods = {2,
                                             sector_bytes,
                                             characteristics,
                                             DUNLIN_INNER(xShmMap),
-                                            DUNLIN_INNER(xShmLock),
+                                            lock_wal,
                                             DUNLIN_INNER(xShmBarrier),
                                             DUNLIN_INNER(xShmUnmap),
                                             nullptr,

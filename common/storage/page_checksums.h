@@ -10,7 +10,8 @@ namespace dunlin::storage {
 
 inline constexpr std::size_t kPageTrailerBytes = 16;
 
-// Returns the name of the VFS, which wraps the default one. Connection::open() uses it.
+// Returns the name of the VFS, which wraps the default one. Connection::open() uses it. It also
+// applies WalLocks to every database.
 const char* checksum_vfs();
 // Gives the pages of a database checksums. The database must have no pages yet.
 void enable_page_checksums(Connection& db);
