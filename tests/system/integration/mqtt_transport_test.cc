@@ -418,6 +418,22 @@ TEST(MqttTransportLimits, RefusesMessagesAboveTheInFlightLimitWithoutWaiting) {
   EXPECT_TRUE(eventually([&] { return a.say("x", text, {.qos = 1}).ok(); }));
 }
 
+TEST(MqttTransportLimits, TheBrokerKeepsAHugeMessageToItself) {
+  DUNLIN_START_MOSQUITTO(broker);
+  Peer reader, sender;
+  reader.start(options_for(*broker, "reader"), {{"#", 1}});
+  TransportOptions generous = options_for(*broker, "sender");
+  generous.in_flight_bytes_max = 8 << 20;
+  sender.start(generous, {});
+  ASSERT_TRUE(reader.connects() && sender.connects());
+  const std::string huge(5 << 20, 'x'), large(1 << 20, 'x');
+  ASSERT_TRUE(eventually([&] { return sender.say("huge", huge, {.qos = 1}).ok(); }));
+  ASSERT_TRUE(eventually([&] { return sender.say("large", large, {.qos = 1}).ok(); }));
+  ASSERT_TRUE(reader.hears("large=" + large));
+  EXPECT_EQ(reader.messages().size(), 1U);
+  EXPECT_EQ(reader.reasons(), std::vector<std::string>{});
+}
+
 TEST(MqttTransportLimits, BrokerForgetsExpiredMessages) {
   DUNLIN_START_MOSQUITTO(broker);
   Peer a;

@@ -38,6 +38,9 @@ constexpr int kWakesMax = 6;
 constexpr std::size_t kSocketReserve = 32 << 10;
 constexpr std::size_t kFiltersMax = 64;  // maximum number of topic filters in one SUBSCRIBE
 constexpr std::int32_t kReceiveMaximum = 30'000;
+// The largest payload that an input or a node has room for, and the bytes of its packet beside it.
+constexpr std::size_t kIncomingBytesMax = 4 << 20, kPacketOverheadBytes = 128 << 10;
+constexpr std::size_t kPacketBytesMax = 256 << 20;  // of MQTT itself
 constexpr int kReasonRefused = 0x80;  // this and higher MQTT 5 reason codes are failures
 
 // Allows the ciphers of TLS 1.2 and 1.3. Paho has no option for the oldest TLS version, and the
@@ -344,6 +347,12 @@ mqtt::connect_options MqttSession::connect_options(const Will& will,
     // Without this, mosquitto sends only 20 messages of QoS 1 at a time, and those of QoS 0
     // overtake the others.
     mqtt::properties properties{{mqtt::property::RECEIVE_MAXIMUM, kReceiveMaximum}};
+    // Paho has no limit of its own, and holds three copies of a message before we see its size. So
+    // the broker must drop larger ones. A caller that may send more may also receive more.
+    const std::size_t payload_max = std::clamp(options_.in_flight_bytes_max, kIncomingBytesMax,
+                                               kPacketBytesMax - kPacketOverheadBytes);
+    properties.add({mqtt::property::MAXIMUM_PACKET_SIZE,
+                    static_cast<std::int32_t>(payload_max + kPacketOverheadBytes)});
     if (!clean)
       properties.add({mqtt::property::SESSION_EXPIRY_INTERVAL,
                       static_cast<std::int32_t>(options_.session_expiry.count())});
