@@ -119,6 +119,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
     }
     const Result<void> taken = streams_.add(reading, stamp, sink_);
     if (!taken.ok() && taken.error().code == Errc::closed) return taken;
+    if (!taken.ok() && taken.error().code == Errc::too_large) fitted_ = taken;
     if (!taken.ok()) reading.complain(taken.error());
     if (!reading.complaint) continue;
     const std::string stream = readings->size() > 1 ? ", stream " + excerpt(reading.stream) : "";

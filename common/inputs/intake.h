@@ -64,6 +64,8 @@ class Intake {
 
   // Returns the last error of the parser, which the sink has got already.
   const Result<void>& parsed() const { return parsed_; }
+  // Returns the last refusal of a reading that exceeds a limit. The sink has got it, too.
+  const Result<void>& fitted() const { return fitted_; }
 
   // Says that the caller has passed the message to InputSink::received() itself.
   void set_shown() { shown_ = true; }
@@ -104,7 +106,7 @@ class Intake {
   std::function<void(Reading&)> amend_;
   IsNew is_new_;
   std::optional<bool> new_;  // the answer of `is_new_`
-  Result<void> parsed_;
+  Result<void> parsed_, fitted_;
   bool skip_ = false, shown_ = false, quiet_ = false;
   bool clock_is_set_ = false;  // a reading of the message keeps its own time
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};

@@ -286,6 +286,16 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std
   }
 }
 
+Result<void> SelfDefiningStreams::check_text(const Reading& reading) {
+  std::size_t bytes = 0;
+  for (const NamedValue& value : reading.values) bytes += value.text.size();
+  if (bytes <= kTextBytesMax) return {};
+  const auto length = [](const NamedValue& value) { return value.text.size(); };
+  const auto longest = std::ranges::max_element(reading.values, {}, length);
+  return {Errc::too_large,
+          "the reading has more than 16 KiB of text; shorten " + excerpt(longest->field.name)};
+}
+
 Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, InputSink& sink) {
   repeated_hour_.resolve(reading, stamp.utc());
   if (times_ == Times::recorded && reading.time_us && !has_own_time(reading, stamp))
@@ -306,6 +316,7 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
 }
 
 Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp, InputSink& sink) {
+  if (refuses_long_texts_) DUNLIN_TRY(check_text(reading));
   check_time(reading, stamp);
   const bool quota_left = defined_ < kInputNewStreamsMax;
   auto found = streams_.find(reading.stream);

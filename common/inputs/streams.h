@@ -49,6 +49,11 @@ class SelfDefiningStreams {
   static constexpr std::size_t kBatchRowsMax = 1000;
   static constexpr std::size_t kBatchTextBytesMax = 32 * 1024;
 
+  // Returns `too_large` if a reading has more than kTextBytesMax of text.
+  static Result<void> check_text(const Reading& reading);
+  // Makes add() refuse such a reading whole. Call it if the sender learns of the refusal.
+  void refuse_long_texts() { refuses_long_texts_ = true; }
+
   // Cleans one reading, adds it to its stream's batch, and passes full batches to the sink (see
   // flush()). A reading without a time gets the time `stamp`.
   //
@@ -111,6 +116,7 @@ class SelfDefiningStreams {
   const Times times_;
   std::string source_;
   bool repeated_ = false;
+  bool refuses_long_texts_ = false;
   std::function<bool(Reading&)> keeps_;
   std::optional<Error> refusal_;
   std::uint64_t stamped_ = 0;

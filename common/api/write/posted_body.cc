@@ -6,8 +6,6 @@
 
 #include "common/api/write/posted_columns.h"
 #include "common/base/request_budget.h"
-#include "common/core/log/limits.h"
-#include "common/core/log/points.h"
 #include "common/formats/form.h"
 #include "common/formats/json_reader.h"
 #include "common/formats/text.h"
@@ -97,6 +95,7 @@ PostedBody::PostedBody(feature::Appender& appender, Options options, formats::Ti
                                : Format::json),
       lines_(unit, options_.database, std::bind_front(&PostedBody::take_line, this)) {
   if (options_.gzip) gunzip_.emplace();
+  streams_.refuse_long_texts();
 }
 
 Result<void> PostedBody::feed(std::string_view piece, bool last) {
@@ -177,31 +176,7 @@ void PostedBody::take_line(std::uint64_t line, Result<formats::Reading*> reading
     time = *scaled;
   }
   (void)streams_.make_room(*this);  // append() keeps the errors
-  if (!options_.json) leave_out_long_texts(**reading);
   add(line, **reading);
-}
-
-// InfluxDB takes such points, and its clients count a whole batch as failed after an error. So a
-// point loses its longest texts without one, as long as it keeps a field.
-void PostedBody::leave_out_long_texts(formats::Reading& point) {
-  std::size_t bytes = 0;
-  for (const formats::NamedValue& value : point.values) bytes += value.text.size();
-  const auto is_field = [](const formats::NamedValue& value) {
-    return !value.is_tag() && value.field.name != kNanosField;
-  };
-  const auto length = [](const formats::NamedValue& value) {
-    return value.is_tag() ? 0 : value.text.size();
-  };
-  while (bytes > inputs::SelfDefiningStreams::kTextBytesMax && point.values.size() <= kFieldsMax &&
-         std::ranges::count_if(point.values, is_field) > 1) {
-    const auto longest = std::ranges::max_element(point.values, {}, length);
-    if (length(*longest) == 0) return;
-    bytes -= length(*longest);
-    counts_.long_text =
-        formats::excerpt(longest->field.name) + " of " + formats::excerpt(point.stream);
-    std::string().swap(longest->text);  // or the next value would inherit its memory
-    point.values.erase(longest);
-  }
 }
 
 void PostedBody::add(std::uint64_t line, formats::Reading& reading) {
@@ -233,6 +208,7 @@ Result<void> PostedBody::take_json() {
     if (reading.stream.empty())
       return {Errc::invalid_argument, "name the stream in the URL, as in /v1/readings?stream=air"};
     DUNLIN_TRY(check_stream_name(reading.stream));
+    DUNLIN_TRY(inputs::SelfDefiningStreams::check_text(reading));
   }
   for (std::size_t i = 0; i < readings.size() && state_.ok(); ++i) add(0, readings[i]);
   return {};

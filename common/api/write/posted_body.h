@@ -43,7 +43,6 @@ class PostedBody final : private inputs::InputSink {
     bool refused_all = false;     // Options::all_or_none has kept the good lines out, too
     std::uint64_t uncertain = 0;  // left out, because a rollup may count them
     bool includes_known = false;  // `stored` also counts the readings that were left out
-    std::string long_text;        // the last field that was left out for its length
     TimeSpan times = {};          // of all readings
   };
 
@@ -65,7 +64,6 @@ class PostedBody final : private inputs::InputSink {
   void take(std::string_view text, bool last);
   void take_all_or_none();
   void take_line(std::uint64_t line, Result<formats::Reading*> reading);
-  void leave_out_long_texts(formats::Reading& point);
   void add(std::uint64_t line, formats::Reading& reading);
   Result<void> take_json();
   Result<void> take_columns(feature::PostedReadings posted, bool timed);

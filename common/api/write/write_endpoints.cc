@@ -296,10 +296,6 @@ http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& bo
     misdating_writer_ = sender.client.text();
     misdated_at_ = steady_now();
   }
-  if (!counts.long_text.empty()) {
-    long_text_ = counts.long_text;
-    long_text_at_ = steady_now();
-  }
   if (!sender.flushes && receipt.empty()) return response;
   if (!committer_.joinable())
     committer_ = std::jthread([this](const std::stop_token& stop) { commit(stop); });
@@ -349,11 +345,6 @@ void WriteEndpoints::add_problem(feature::Status& status) {
                         std::to_string(options.disk_free_min >> 20) + " MiB of it free."));
   }
   const std::lock_guard lock(mutex_);
-  if (!long_text_.empty() && steady_now() - long_text_at_ < std::chrono::hours(24)) {
-    status.problems.push_back(make_notice(
-        "lines_refused",
-        "A point had over 16 KiB of text, and is stored without the field " + long_text_ + "."));
-  }
   if (!misdating_writer_.empty() && steady_now() - misdated_at_ < std::chrono::hours(1)) {
     status.problems.push_back(make_notice(
         "times_uncertain",

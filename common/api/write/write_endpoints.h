@@ -66,10 +66,8 @@ class WriteEndpoints {
   series::RetentionWatch::Rules policies_;  // as of Context::tables_version in the next member
   std::uint64_t policies_version_ = 0;
   std::vector<Waiting> waiting_;
-  std::size_t expected_ = 0;   // how many requests the next commit should have
-  std::uint64_t refused_ = 0;  // lines since the start
-  std::string long_text_;      // as in PostedBody::Counts
-  Instant long_text_at_{};
+  std::size_t expected_ = 0;      // how many requests the next commit should have
+  std::uint64_t refused_ = 0;     // lines since the start
   std::string misdating_writer_;  // the last one whose clock seemed to be ahead
   Instant misdated_at_{};
   std::string last_refusal_;

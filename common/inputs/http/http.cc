@@ -27,6 +27,7 @@ class HttpInput final : public Input {
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     SelfDefiningStreams streams;
+    streams.refuse_long_texts();
     http::SensorPort port = port_;
     port.take = [&](const std::string& sender, std::string_view message) {
       return take(sender, message, streams, sink);
@@ -50,6 +51,7 @@ class HttpInput final : public Input {
     if (!sample.topic.empty()) return {Errc::invalid_argument, "only MQTT has topics"};
     const Tags tags = station_tags(sample.message);
     SelfDefiningStreams streams;
+    streams.refuse_long_texts();
     DUNLIN_TRY(
         Intake(format_, "message", streams, sink).take_message(sample.message, sink.now(), tags));
     return streams.flush(sink);
@@ -67,7 +69,7 @@ class HttpInput final : public Input {
     DUNLIN_TRY(intake.take_message(message, arrival, station_tags(message)));
     DUNLIN_TRY(streams.flush(sink));
     std::optional<Error> refusal = streams.take_refusal();
-    if (!refusal) return intake.parsed();
+    if (!refusal) return intake.parsed().ok() ? intake.fitted() : intake.parsed();
     // The sender has the only copy of these readings, and may try again.
     recent_.forget({sender, message});
     if (refusal->code == Errc::io) refusal->code = Errc::backpressure;  // the database reopens

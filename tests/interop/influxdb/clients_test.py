@@ -256,10 +256,9 @@ def test_telegraf(server):
 
 
 @on_all_servers
-def test_long_texts_cost_no_numbers(server):
-    server.write("".join(f'weather a=1,forecast="{"x" * size}\n",state="rain",z=2 {size}\n'
-                         for size in (10_000, 20_000, 60_000, 900_000)))
-    assert server.rows("SELECT sum(a), count(state), sum(z) FROM weather") == [[0, 4, 4, 8]]
+def test_long_texts(server):
+    server.write(f'weather a=1,forecast="{"x" * 16_000}\n",state="rain",z=2 1\n')
+    assert server.rows("SELECT sum(a), count(forecast), sum(z) FROM weather") == [[0, 1, 1, 2]]
 
 
 @on_all_servers
@@ -364,11 +363,12 @@ def test_provisioned_dashboard(server):
 
 
 @on("without_tokens")
-def test_no_text_is_lost_unsaid(server):
-    server.write(f'page n=1,html="{"x" * 20_000}"')
-    assert re.search(r'"html"\s+of\s+"page"', server.dunlin("doctor"))
-    alone = requests.post(f"{server.url}/write?db=a", f'page html="{"x" * 20_000}"')
-    assert alone.status_code == 400
+def test_a_point_with_too_much_text_is_refused(server):
+    lines = f'page n=1,html="{"x" * 20_000}"\npage n=2'
+    for path in "write?db=", "api/v2/write?bucket=", "api/v3/write_lp?db=":
+        answer = requests.post(f"{server.url}/{path}{server.database}", lines)
+        assert answer.status_code == 400 and "16 KiB of text" in answer.text
+    assert server.rows("SELECT sum(n) FROM page") == [[0, 6]]
 
 
 @on("without_tokens")

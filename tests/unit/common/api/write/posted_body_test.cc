@@ -62,6 +62,19 @@ TEST(PostedBody, PointsKeepTheirNanosecondsAndTheNameOfTheirMeasurement) {
   EXPECT_EQ(outcome(std::string(129, 'm') + " v=1"), "!1");
 }
 
+TEST(PostedBody, AReadingWithTooMuchTextIsRefusedWhole) {
+  const std::string half = '"' + std::string(9000, 'x') + '"';
+  const std::string lines = "a n=1,s=" + half + ",t=" + half + " 1000\na n=2 2000";
+  EXPECT_EQ(outcome(lines), "a@2 _db=d n=2\n!1");
+  EXPECT_EQ(outcome(lines, {.json = true, .precision = "ns", .import = 1}), "a@2 n=2\n!1");
+  PostedBody::Options all_or_none = kWrite;
+  all_or_none.all_or_none = true;
+  EXPECT_EQ(outcome(lines, all_or_none), "!1");
+  EXPECT_THAT(outcome(R"([{"n": 2}, {"n": 1, "s": )" + half + R"(, "t": )" + half + "}]",
+                      {.json = true, .json_settings = {{"stream", "a"}}}),
+              StartsWith("too_large: the reading has more than 16 KiB of text"));
+}
+
 TEST(PostedBody, NobodyCanWriteTheReportsOfADevice) {
   EXPECT_EQ(outcome("@reports kind=\"update\""), "!1");
   EXPECT_THAT(outcome(R"({"stream": "@reports", "columns": ["_db", "kind"], "tags": ["_db"],
