@@ -53,7 +53,7 @@ paths:
         - {name: db, in: query, description: Makes lines points of this database., schema: {type: string}}
         - {name: import, in: query, description: Marks the readings with this id in hex., schema: {type: string}}
         - {name: Idempotency-Key, in: header, description: Names a batch of an import., schema: {type: string}}
-        - {name: Dunlin-Flush, in: header, description: "`false` answers before the readings are durable, which spares the disk. Any later write without it flushes them.", schema: {type: boolean}}
+        - {name: Dunlin-Flush, in: header, description: "`false` answers before the readings survive a power cut, which spares the disk. Any later write without it flushes them. If the header `Dunlin-Journal` of its answer differs from theirs, the node may have lost them.", schema: {type: boolean}}
         - {name: skip_known, in: query, description: Leaves out lines that the log has., schema: {type: boolean}}
         - $ref: "#/components/parameters/precision"
       requestBody:

@@ -60,16 +60,17 @@ class Database {
   // ---- Readings ----
 
   // Appends one reading, and creates its stream and fields as needed. Without `time`, it gets the
-  // present time, which the node corrects if its clock turns out to have been wrong. The node
-  // stores the reading within 5 s. The name of a table is refused, because the table would hide the
-  // stream. Nothing was appended after `invalid_argument`, `too_large` and `storage_full`.
+  // present time, which the node corrects if its clock turns out to have been wrong. The reading
+  // survives the end of any process at once, and a power cut after 5 s. The name of a table is
+  // refused, because the table would hide the stream. Nothing was appended after
+  // `invalid_argument`, `too_large` and `storage_full`, unless the reason is `outcome_unknown`.
   Result<void> append(const std::string& stream, const FieldValues& fields, const Tags& tags = {},
                       std::optional<std::chrono::system_clock::time_point> time = {});
   // Appends many readings, which is faster. A connected handle sends them in parts, so some may be
   // stored after an error. It returns `unsupported` for a kind, a label, states or a source.
   Result<void> append(const StreamSchema& schema, Rows rows);
-  // Waits until all appended readings are durable on this node; at most 20 s. A connected handle
-  // cannot tell whether a crash of its node has lost those of the last 5 s before.
+  // Waits until all appended readings survive a power cut; at most 20 s. A connected handle returns
+  // `not_connected` while its node is down after a crash, and `io` if the node may have lost any.
   Result<void> flush();
 
   // The next three calls serve importers, and return `unsupported` on a connected handle.

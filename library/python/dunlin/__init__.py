@@ -191,7 +191,7 @@ class Database:
         """Appends one reading. `tags` say which sensor measured, and `time` is now by default.
 
         A time without a zone is local time. None and NaN are missing values. Queries see the
-        reading at once. It is durable within five seconds, or after flush().
+        reading at once. It survives the end of the program, and after five seconds a power cut.
         """
         values = [_c.members(_text(name), value) for name, value in fields.items()]
         if tags:
@@ -203,9 +203,9 @@ class Database:
         _lib.dunlin_append(self._handle, _text(stream), _c.array(values), len(values))
 
     def flush(self) -> None:
-        """Waits until all appended readings are durable on this node.
+        """Waits until all appended readings survive a power cut.
 
-        After connect(), it does not notice if a crash of that node has lost some before.
+        After connect(), it raises an error if that node may have lost some.
         """
         _lib.dunlin_flush(self._handle)
 

@@ -67,6 +67,27 @@ TEST_F(OriginTest, NothingIsPushedBeforeItIsDurable) {
   EXPECT_EQ(durable[0].ticket, 2u);
 }
 
+TEST_F(OriginTest, AWriteNamesTheRowsThatItStores) {
+  ReplicaOptions options = agent_options();
+  options.origin.tracks[0].flush_readings = 4;
+  start(std::move(options));
+  serve();
+  Append append{{"counts", {{"n", FieldType::int64}}}, Rows(1)};
+  for (std::int64_t n = 0; n < 6; ++n) {
+    append.rows.begin_row(n);
+    append.rows.add_integer(n);
+  }
+  append.first_row = 11;
+  ASSERT_TRUE(step(append).ok());
+  for (const Interval stored : {Interval{11, 14}, Interval{15, 16}}) {
+    pass(stored.first == 11 ? 1s : 10s);
+    const auto writes = take<Write>();
+    ASSERT_EQ(writes.size(), 1u);
+    EXPECT_EQ(writes[0].rows.intervals(), std::vector{stored});
+    finish(writes[0]);
+  }
+}
+
 TEST_F(OriginTest, AGatewayNeverReturnsToAnEpochThoughItsRandomNumbersRepeat) {
   std::set<Epoch> epochs;
   for (std::size_t starts = 1; starts <= 4; ++starts) {
