@@ -269,11 +269,21 @@ void RequestBudget::release(void* block) {
 bool RequestBudget::allows_sql(std::size_t bytes) {
   constexpr std::size_t kOverdraftBytes = 2 << 20;
   Scope* const scope = budget_scope;
-  if (scope == nullptr || !scope->foreign_sql_ || !exhausted()) return true;
+  if (scope == nullptr || !scope->foreign_sql_) return true;
+  if (scope->sql_room_) {
+    *scope->sql_room_ -= static_cast<std::ptrdiff_t>(bytes);
+    if (*scope->sql_room_ < 0) scope->budget_->fail(Failure::memory);
+  }
+  if (!exhausted()) return true;
   scope->overdrawn_ += bytes;
   if (scope->overdrawn_ <= kOverdraftBytes) return true;
   scope->overdrawn_ = 0;
   return false;
+}
+
+void RequestBudget::released_sql(std::size_t bytes) {
+  Scope* const scope = budget_scope;
+  if (scope != nullptr && scope->sql_room_) *scope->sql_room_ += static_cast<std::ptrdiff_t>(bytes);
 }
 
 void RequestBudget::keep_free(const std::string& path, std::uint64_t bytes) {

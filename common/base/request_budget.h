@@ -64,6 +64,8 @@ class RequestBudget {
     ~Scope();
     Scope(const Scope&) = delete;
     Scope& operator=(const Scope&) = delete;
+    // Ends the request, also an operator's, once SQLite's heap has grown by `bytes` in this scope.
+    void limit_sql(std::ptrdiff_t bytes) { sql_room_ = bytes; }
 
    private:
     friend RequestBudget;
@@ -76,6 +78,7 @@ class RequestBudget {
     std::ptrdiff_t unsettled_ = 0;  // bytes that the budget's account does not show yet
     std::size_t overdrawn_ = 0;     // bytes that SQLite has got since the budget ended
     unsigned checks_ = 0;
+    std::optional<std::ptrdiff_t> sql_room_;  // what is left of limit_sql()
     std::optional<std::chrono::nanoseconds> time_began_;
   };
 
@@ -92,6 +95,7 @@ class RequestBudget {
   static void* allocate(std::size_t bytes);
   static void release(void* block);
   static bool allows_sql(std::size_t bytes);  // whether SQLite may allocate that much
+  static void released_sql(std::size_t bytes);
 
   // The room of one temporary file. For one thread at a time.
   class File {

@@ -48,6 +48,8 @@ int size_for_sqlite(void* block) {
 }
 
 void release_for_sqlite(void* block) {
+  RequestBudget::released_sql(sizeof(std::int64_t) +
+                              static_cast<std::size_t>(size_for_sqlite(block)));
   RequestBudget::release(static_cast<std::int64_t*>(block) - 1);
 }
 

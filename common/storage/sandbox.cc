@@ -185,7 +185,11 @@ void Sandbox::set_rules(Rules rules) {
 }
 
 Result<Statement> Sandbox::compile(std::string_view sql) {
-  const RequestBudget::Scope scope;
+  // SQLite copies a subquery's expression to each place that names its column, so a short text can
+  // double with each level.
+  constexpr std::ptrdiff_t kCompileBytesMax = 64 << 20;
+  RequestBudget::Scope scope;
+  scope.limit_sql(kCompileBytesMax);
   DUNLIN_ASSIGN(Statement statement, prepare(sql));
   if (!statement.prepared()) return {Errc::invalid_argument, "the SQL has no statement"};
   DUNLIN_TRY(check_program_size(statement.raw()));

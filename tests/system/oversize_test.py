@@ -1,6 +1,8 @@
 """A node refuses what is too large, tells the sender, and spends little memory on it."""
 # check: short
 import json
+import re
+from pathlib import Path
 
 from tests.support.rig import Client, same
 
@@ -20,3 +22,18 @@ def test_a_reading_with_too_much_text_is_refused_whole(rig, start_node):
     assert Client(port).status_of("/", json.dumps({"n": 1, "html": "x" * 16_000})) == 413
     assert Client(port).status_of("/", json.dumps({"n": 2, "html": "x" * 15_000})) == 200
     rig.eventually(lambda: same("the readings", gateway.sql("SELECT n, length(html) FROM page"), [[2, 15_000]]))
+
+
+def test_a_query_that_doubles_a_text_is_refused_while_it_is_small(gateway):
+    def peak_mebibytes():
+        status = Path(f"/proc/{gateway.process.pid}/status").read_text()
+        return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10
+
+    def doubled(times):
+        levels = "".join(f", a{n + 1}(x) AS (SELECT x || x FROM a{n})" for n in range(times))
+        return f"WITH a0(x) AS (SELECT 'xxxxxxxx'){levels} SELECT length(x) FROM a{times}"
+
+    before = peak_mebibytes()
+    assert gateway.status_of("/v1/sql", {"sql": doubled(30)}) == 413
+    assert peak_mebibytes() - before < 128
+    assert gateway.sql(doubled(10)) == [[8 << 10]]
