@@ -32,7 +32,8 @@ inline constexpr char kTooManyStreams[] = "too_many_streams";
 class SelfDefiningStreams {
  public:
   enum class Times { live, recorded, believed };
-  explicit SelfDefiningStreams(Times times = Times::live) : times_(times) {}
+  explicit SelfDefiningStreams(Times times = Times::live)
+      : times_(times), refuses_long_texts_(times != Times::live) {}
   // Names the source, such as a file, whose read position (Reading::reached) is saved in the log.
   // Afterwards add() and flush() return the sink's errors instead of only logging them, because the
   // caller can read the source again.
@@ -51,7 +52,8 @@ class SelfDefiningStreams {
 
   // Returns `too_large` if a reading has more than kTextBytesMax of text.
   static Result<void> check_text(const Reading& reading);
-  // Makes add() refuse such a reading whole. Call it if the sender learns of the refusal.
+  // Makes add() refuse such a reading whole, as it does unless the times are `live`. Call it if a
+  // live sender learns of the refusal. Other sensors keep the rest of their only copy.
   void refuse_long_texts() { refuses_long_texts_ = true; }
 
   // Cleans one reading, adds it to its stream's batch, and passes full batches to the sink (see
@@ -114,9 +116,9 @@ class SelfDefiningStreams {
   Result<void> flush(Stream& stream, InputSink& sink);
 
   const Times times_;
+  bool refuses_long_texts_;
   std::string source_;
   bool repeated_ = false;
-  bool refuses_long_texts_ = false;
   std::function<bool(Reading&)> keeps_;
   std::optional<Error> refusal_;
   std::uint64_t stamped_ = 0;

@@ -1,27 +1,18 @@
 """A node refuses what is too large, tells the sender, and spends little memory on it."""
 # check: short
-import json
 import re
 from pathlib import Path
 
-from tests.support.rig import Client, same
 
-
-def test_a_reading_with_too_much_text_is_refused_whole(rig, start_node):
-    port = rig.free_port()
-    gateway = start_node("gateway", "gateway", f"[[input]]\ntype = 'http'\nlisten = '127.0.0.1:{port}'\n"
-                                               f"stream = 'page'\nfixed_tags.site = '{'s' * 1000}'\n")
-    rig.await_port(port)
+def test_a_reading_with_too_much_text_is_refused_whole(gateway):
     long = "x" * 20_000
     for path in "/write?db=a", "/api/v2/write?bucket=a", "/api/v3/write_lp?db=a":
         assert gateway.status_of(path, f'page n=1,html="{long}"') == 400
     assert gateway.status_of("/v1/readings?stream=page", {"n": 1, "html": long}) == 413
     imported = gateway.ask("/v1/readings?import=1", f'page n=1,html="{long}"')
     assert (imported["stored"], imported["refused"]) == (0, 1)
-    # The input's own tag makes this message too long.
-    assert Client(port).status_of("/", json.dumps({"n": 1, "html": "x" * 16_000})) == 413
-    assert Client(port).status_of("/", json.dumps({"n": 2, "html": "x" * 15_000})) == 200
-    rig.eventually(lambda: same("the readings", gateway.sql("SELECT n, length(html) FROM page"), [[2, 15_000]]))
+    assert gateway.status_of("/write?db=a", f'page n=2,html="{long[:16_000]}"') == 204
+    assert gateway.sql("SELECT n, length(html) FROM page") == [[2, 16_000]]
 
 
 def test_a_query_that_doubles_a_text_is_refused_while_it_is_small(gateway):

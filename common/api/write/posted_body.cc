@@ -95,7 +95,6 @@ PostedBody::PostedBody(feature::Appender& appender, Options options, formats::Ti
                                : Format::json),
       lines_(unit, options_.database, std::bind_front(&PostedBody::take_line, this)) {
   if (options_.gzip) gunzip_.emplace();
-  streams_.refuse_long_texts();
 }
 
 Result<void> PostedBody::feed(std::string_view piece, bool last) {

@@ -67,6 +67,14 @@ TEST_F(ImportTest, ALineOfAQuotedTextIsNoRow) {
   EXPECT_EQ(count("notes"), "1 " + text);
 }
 
+TEST_F(ImportTest, ARowWithTooMuchTextIsLeftOutWhole) {
+  const std::string text =
+      "time,v,note\n2024-01-01,1,short\n2024-01-02,2," + std::string(20'000, 'x') + "\n";
+  EXPECT_FALSE(imports({.file = folder_.write("notes.csv", text), .yes = true}));
+  ASSERT_TRUE(database_->flush(std::chrono::minutes(1)).ok());
+  EXPECT_EQ(count("notes").substr(0, 3), "1 1");
+}
+
 TEST_F(ImportTest, AGrownFileMayRepeatItsEarlierRows) {
   std::string text = "time,v\n";
   for (const char* const wanted : {"2 1", "4 1", "6 1"}) {

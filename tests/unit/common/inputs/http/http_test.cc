@@ -28,5 +28,18 @@ TEST(HttpInput, ASenderLearnsOfARefusalAndItsRetryIsStored) {
   EXPECT_EQ(sink.rows(), 1U);
 }
 
+TEST(HttpInput, ASenderLearnsThatItsReadingExceedsALimit) {
+  struct CrowdedSink : test::FakeSink {
+    bool admits(const std::string&, bool) override { return false; }
+  };
+  const std::uint16_t port = test::free_port();
+  CrowdedSink sink;
+  const std::string settings = "type = 'http'\nlisten = '127.0.0.1:" + std::to_string(port) + "'\n";
+  test::InputRun run(sink, test::make_input(settings).input);
+  ASSERT_TRUE(test::eventually([&] { return test::http_get(port, "/").ok(); }));
+  EXPECT_EQ(test::http_post(port, "/", R"({"t": 1})")->status, 413);
+  EXPECT_EQ(sink.rows(), 0U);
+}
+
 }  // namespace
 }  // namespace dunlin::inputs
