@@ -575,7 +575,9 @@ Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions option
     node.replica.set_group(options.role);
     // The mark binds the folder to groups, so a start that fails for its port must leave none.
     DUNLIN_ASSIGN(transport, link_with_group(options, self, node));
-    DUNLIN_ASSIGN(node.replica.origin.untouched, group::take_close_mark(options.data_dir));
+    DUNLIN_ASSIGN(const group::CloseMark mark, group::take_close_mark(options.data_dir));
+    node.replica.origin.untouched = mark.matches;
+    node.replica.origin.maybe_rolled_back = !mark.has_ticket;
   } else {
     for (const auto& former : board.formers) node.replica.former_nodes.insert(former.node);
   }

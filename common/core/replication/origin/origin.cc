@@ -44,7 +44,10 @@ constexpr Backoff kWriteRetry{seconds(1), seconds(30)};
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 // A peer begins at most this many epochs as a precaution. A board that boots every few minutes
 // would otherwise reach the limit on logs within weeks.
-constexpr std::ptrdiff_t kPeerEpochsMax = 1000;
+constexpr std::ptrdiff_t kPeerEpochsMax = 1500;
+// A script in a new container can never rule out a rollback. It must leave epochs for real
+// restores.
+constexpr std::ptrdiff_t kUntouchedPeerEpochsMax = 1000;
 
 Hash hash_of_schema(const StreamSchema& schema) {
   return sha256(encode_entry({0, {}, {Define{0, 0, schema}}}));
@@ -183,8 +186,9 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
     const auto [first, last] = c_.table.of(c_.self());
     const auto is_control = [](const auto& log) { return log.first.track == kControlTrack; };
     perhaps_copied_ = false;
-    epoch_wanted_ = control_.next_seq > 1 && !options_.untouched &&
-                    std::count_if(first, last, is_control) < kPeerEpochsMax;
+    epoch_wanted_ = control_.next_seq > 1 && (!options_.untouched || options_.maybe_rolled_back) &&
+                    std::count_if(first, last, is_control) <
+                        (options_.untouched ? kUntouchedPeerEpochsMax : kPeerEpochsMax);
   } else if (c_.role == Role::gateway && std::ranges::any_of(tracks_, has_readings)) {
     epoch_wanted_ = std::exchange(perhaps_copied_, false);
   }

@@ -43,6 +43,8 @@ struct OriginOptions {
   bool has_broker = true;  // without one, a node that knows no other node is alone with its logs
   // In a group: the database is exactly as this node has closed it, so it is no restored copy.
   bool untouched = false;
+  // Limits `untouched`: a rollback of the whole disk may have brought that state back.
+  bool maybe_rolled_back = false;
   // The streams that end with imported readings. They cannot be silent before a live reading.
   std::set<std::string> imported_streams = {};
 };
