@@ -96,11 +96,18 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
         {.advice = self ? "Delete a third of the rows, or raise `max_bytes` in `[storage]`."
                         : "Revoke the device, or raise `table_quota` in `[storage]` on all devices "
                           "with tables."}));
-  if (forked)
+  // Only a fleet repairs a fork, and a peer keeps its own branch.
+  if (forked && self && report.group) {
+    out.push_back(make_problem(
+        "forked", "This peer's log has two histories, so its data differs from that of the others.",
+        {.advice = "Export what it has written since its restore, and give it an empty folder."}));
+    out.back().severity = Problem::Severity::critical;
+  } else if (forked) {
     out.push_back(
         make_notice("forked",
                     "A log of this device had two different histories, so some of its readings or "
                     "additions to counters may count twice or be missing."));
+  }
 }
 
 // A microcontroller reports before the Ack that frees its flash. So its figure counts only while

@@ -72,6 +72,13 @@ TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   EXPECT_EQ(status()["attention"], 8);
 }
 
+TEST_F(FleetStatusTest, APeerWhoseOwnLogHasForkedNeedsAttention) {
+  report_.nodes[0].logs.push_back({.forked = true});
+  EXPECT_THAT(codes(), ElementsAre());
+  report_.group = group::State{.port = 7382, .links = 1};
+  EXPECT_THAT(codes(), ElementsAre("forked"));
+}
+
 TEST_F(FleetStatusTest, JudgesAMicrocontrollerByItsOwnLimits) {
   NodeStatus& board = add();
   board.speaks = std::make_shared<NodeStatus::Protocol>(NodeStatus::Protocol{0, {"micro"}});
