@@ -408,6 +408,8 @@ void Disk::write(std::vector<Write> batch) {
   const auto deletes = [](const Write& item) { return !item.releases.empty(); };
   if (!outcomes.ok()) {
     full_ = outcomes.error().code == Errc::storage_full;
+    // The next check makes room on a peer, and a writer may be waiting.
+    if (full_ && options_.role == Role::peer) written_since_check_ += options_.check_bytes;
   } else if (full_) {
     const Result<bool> room = has_room();
     full_ = !(room.ok() && *room) && std::ranges::none_of(batch, deletes);
@@ -537,8 +539,9 @@ Result<std::vector<OldSegment>> Disk::oldest_of_group(const replication::Storage
                                                       std::uint64_t written) {
   // Another program may have filled the disk only for a moment, so free no more than new entries
   // need. They use the free pages of the file.
-  const std::uint64_t wanted = full_ ? kRoomLeast : 2 * std::min(written, options_.check_bytes);
   const std::uint64_t room = used.room(options_.drop_below);
+  const std::uint64_t wanted =
+      full_ ? room + kRoomLeast : 2 * std::min(written, options_.check_bytes);
   const std::uint64_t needed =
       std::max(used.excess(options_.retain_bytes), wanted - std::min(wanted, room));
   if (needed > 0) return store_->first_written(needed, latest_credible_stamp());

@@ -70,6 +70,8 @@ Result<void> write_private_file(const std::string& path, std::string_view text) 
 }
 
 Result<void> create_private_file(const std::string& path, std::string_view text) {
+  // A full disk must not hide that the file exists.
+  if (struct stat info{}; ::lstat(path.c_str(), &info) == 0) return Error{Errc::exists, path};
   std::string fresh = path + ".XXXXXX";
   const FileDescriptor fd(::mkostemp(fresh.data(), O_CLOEXEC));  // creates the file with mode 0600
   if (fd.get() < 0) return io_error("cannot create", fresh);

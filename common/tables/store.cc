@@ -104,14 +104,15 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& path) {
 }
 
 Result<void> Store::create() {
-  // Check the version first, because setting auto_vacuum writes to the file.
+  // Only a new file gets auto_vacuum, because setting it writes, which fails on a full disk.
   DUNLIN_ASSIGN(const std::int64_t version,
                 storage::read_version(db_, kTablesFile, storage::kTablesFormat));
   // Commits need not be durable. If a crash loses a transaction, it also loses the record that its
   // log entries were applied, so they are applied again.
   // Even one put changes four pages, so a new file gets small ones.
-  DUNLIN_TRY(db_.execute(
-      "PRAGMA page_size = 2048; PRAGMA auto_vacuum = INCREMENTAL; PRAGMA legacy_alter_table = ON"));
+  if (version == 0)
+    DUNLIN_TRY(db_.execute("PRAGMA page_size = 2048; PRAGMA auto_vacuum = INCREMENTAL"));
+  DUNLIN_TRY(db_.execute("PRAGMA legacy_alter_table = ON"));
   DUNLIN_TRY(db_.query_text("PRAGMA journal_mode = WAL"));
   DUNLIN_TRY(
       db_.execute("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -8000;"

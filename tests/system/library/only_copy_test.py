@@ -1,5 +1,5 @@
 """Fills small disks, and checks that the only copy of a reading stays while there is room."""
-# check: short targets=shipped packages=iproute2
+# check: medium targets=shipped packages=iproute2
 import base64
 import contextlib
 import os
@@ -11,6 +11,7 @@ import pytest
 
 import dunlin
 from tests.support.rig import Node, expect, same
+from tests.system.group.peer import Peer
 
 pytestmark = pytest.mark.isolated(side_by_side=True)
 MIB = 1 << 20
@@ -135,3 +136,14 @@ def test_a_peer_drops_nothing_on_a_low_disk_and_starts_on_a_full_one(rig, mount,
         append(peer, range(500, 540))
         kept, _, last = span(peer)
         assert last == 539 and kept > 100
+
+
+@pytest.mark.parametrize("end", ["stop", "kill"])
+def test_the_program_of_a_peer_starts_on_a_full_disk(rig, mount, key, end):
+    disk = mount(24)
+    peer = Peer(rig, "peer")
+    peer.data.symlink_to(disk)
+    peer.start(key).put("valve", "open")
+    getattr(peer, end)()
+    fill(disk, 0)
+    peer.start(key).awaits("SELECT value FROM kv", [["open"]])
