@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <utility>
 
 #include "common/core/replication/peers/members.h"
 
@@ -35,7 +36,7 @@ class TableLogQuota {
   // Lets the changes exceed a default limit by `room` more bytes. Once that is 0, the limit stays
   // at their size. Call it after measured().
   void stretch(std::uint64_t room) {
-    stretched_ = room > 0 ? total_ + room : std::min(stretched_.value_or(total_), total_);
+    if (std::exchange(had_room_, room > 0) || room > 0) stretched_ = total_ + room;
   }
   // Counts a segment that arrived after the last measurement.
   void add(const NodeId& node, std::uint64_t bytes) {
@@ -63,9 +64,10 @@ class TableLogQuota {
   }
 
  private:
-  std::uint64_t limit() const { return std::max(limits.bytes_max, stretched_.value_or(0)); }
+  std::uint64_t limit() const { return std::max(limits.bytes_max, stretched_); }
 
-  std::optional<std::uint64_t> stretched_;
+  std::uint64_t stretched_ = 0;
+  bool had_room_ = true;
   std::map<NodeId, std::uint64_t> bytes_;
   std::uint64_t total_ = 0;
   bool counts_own_ = false;
