@@ -76,14 +76,16 @@ class GrantKeeper {
       if (!read.ok()) changed_ = true;
     }
     if (!stored_) return false;
-    // A damaged file of users or tokens may have customers.
     const Result<bool> here = api_of(context_).guard().has_customers();
-    TableGrants grants = *stored_;
-    grants.has_customers = grants.has_customers || here.value_or(true);
     node::NodeView& node = context_.node();
-    if (grants != told_) {
+    const bool known = stored_->has_customers || here.value_or(false);
+    if (std::exchange(announced_, known) != known) {
       const std::string capability(replication::kHasCustomers);
-      node.announce(capability, grants.has_customers ? capability : "");
+      node.announce(capability, known ? capability : "");
+    }
+    TableGrants grants = *stored_;
+    grants.has_customers = known || !here.ok();  // a damaged file of tokens may have customers
+    if (grants != told_) {
       node.grant_tables(grants);
       told_ = std::move(grants);
     }
@@ -106,8 +108,9 @@ class GrantKeeper {
   Context& context_;
   bool manages_ = false;
   std::atomic<bool> changed_ = true;
-  std::mutex mutex_;  // guards the next line
+  std::mutex mutex_;  // guards the next two lines
   std::optional<TableGrants> stored_, told_;
+  bool announced_ = false;
   RateLimit warnings_;
   std::condition_variable_any wake_;
   std::jthread thread_;

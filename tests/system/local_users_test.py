@@ -77,6 +77,12 @@ def test_a_sink_shares_its_files_only_with_the_group_of_a_shared_folder(rig):
     same("the shared folder", (shared / "stream_air").stat().st_mode & 0o777, 0o750)
 
 
+def test_the_folders_of_a_fleet_and_of_a_backup_are_closed(rig, gateway):
+    rig.dunlin("fleet", "init", "farm", "--dir", "farm")
+    gateway.dunlin("snapshot", "save", "saved")
+    same("open files", [open_to_others(rig.folder / name) for name in ("farm", "saved")], [[], []])
+
+
 def add_users(rig):
     """Shows this test's processes two more users, of which one is in the group `dunlin`."""
     more = {"passwd": f"eve:x:{STRANGER}:{STRANGER}::/:\nada:x:{MEMBER}:{MEMBER}::/:\n",

@@ -16,6 +16,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/private_paths.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/utf8.h"
 #include "common/base/version.h"
@@ -139,8 +140,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
   if (fs::exists(key_path(folder))) return exists;
   std::error_code failed;
   const std::string root = fs::absolute(folder).lexically_normal().string();
-  fs::create_directories(root + "/broker", failed);
-  if (failed) return {Errc::io, "cannot create " + root + "/broker: " + failed.message()};
+  DUNLIN_TRY(make_private_folder(root + "/broker"));
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(root));
   // Refuse if the folder has a key or members. Another process may have just created the fleet, or
   // an existing fleet may keep its key elsewhere.

@@ -219,6 +219,52 @@ TEST_F(ServingTablesTest, AnAgentMayFetchTheTablesOnly) {
   EXPECT_THAT(got(), ElementsAre(kControlTrack, kTablesTrack));
 }
 
+TEST_F(ServingTablesTest, ADeviceWithoutAGrantGetsNoChangesByAnyWay) {
+  replica_->grant_tables(now_, {.has_customers = true, .devices = {writer_.node()}});
+  follow(reader_);
+  hear_live(writer_, {writer_.change()});
+  ASSERT_TRUE(step(change_of(*replica_)).ok());
+  serve();
+  pass(10s);
+  follow(reader_);
+  EXPECT_THAT(sent<Digest>().back().leaves.at(0).logs, IsEmpty());
+  for (const Track track : {kControlTrack, kTablesTrack}) {
+    hear(TopicClass::inbox, reader_.node(),
+         reader_.wrap(Fetch{9, 100'000, {{writer_.log(track), set_of(1, 1)}}}));
+    serve();
+  }
+  EXPECT_THAT(got(), IsEmpty());
+  EXPECT_THAT(replica_->table_access().refused(), ElementsAre(reader_.node()));
+
+  replica_->grant_tables(now_, {.has_customers = true, .devices = {reader_.node()}});
+  hear_live(writer_, {writer_.change()});
+  serve();
+  EXPECT_THAT(sent<Digest>().back().leaves.at(0).logs, SizeIs(2)) << "it need not ask again";
+  EXPECT_THAT(got(), ElementsAre(kTablesTrack));
+}
+
+TEST_F(ServingTablesTest, ARequestEndsWithItsGrant) {
+  hear_live(writer_, {writer_.change()});
+  serve();
+  hear(TopicClass::inbox, reader_.node(),
+       reader_.wrap(Fetch{9, 0, {{writer_.log(kTablesTrack), set_of(1, 100)}}}));
+  replica_->grant_tables(now_, {.has_customers = true});
+  hear(TopicClass::inbox, reader_.node(), reader_.wrap(Fetch{9, 100'000, {}}));
+  serve();
+  EXPECT_THAT(got(), IsEmpty());
+}
+
+TEST_F(ServingTablesTest, AnotherGatewayTellsOfItsCustomers) {
+  EXPECT_TRUE(replica_->table_access().allows(reader_.node()));
+  Peer portal{Role::gateway};
+  portal.capabilities = {std::string(kHasCustomers)};
+  portal.certificate =
+      simulation::fixed_certificate(*authority_, {portal.node(), true, portal.name});
+  hear(TopicClass::gate, portal.node(), portal.hello());
+  EXPECT_FALSE(replica_->table_access().allows(reader_.node()));
+  EXPECT_TRUE(replica_->table_access().allows(portal.node()));
+}
+
 TEST_F(ServingTablesTest, ADeviceGetsNoChangesOfTheFleetsManagement) {
   follow(reader_);
   Change change = change_of(*replica_);
