@@ -117,7 +117,33 @@ class Tables::Script {
     return define({marker});
   }
 
+  static Error too_many_definitions() {
+    return {Errc::too_large, "the definitions take more than 47 KiB; split the script"};
+  }
+
+  // Each definition costs more than the one before. So refuse at once statements that create more
+  // new names than one change can have.
+  Result<void> check_new_names(Statements statements) const {
+    constexpr std::size_t kDefinitionBytesMin = 16;
+    if (statements.size() < 1000) return {};
+    std::set<std::string> names = former_names_;
+    for (const auto& table : schema_.tables()) {
+      for (const Table::Index& index : table->indexes) names.insert(index.name);
+    }
+    std::size_t bytes = 0;
+    for (const std::string_view statement : statements) {
+      if (verb_of(statement) != "create") continue;
+      const std::vector<storage::Word> words = storage::words_of(statement);
+      std::size_t at = storage::is(words, 1, "unique") ? 3 : 2;
+      if (storage::is(words, at, "if")) at += 3;
+      if (at < words.size() && names.insert(words[at].text).second)
+        bytes += kDefinitionBytesMin + words[at].text.size();
+    }
+    return bytes > kEntryOpsBytesMax ? Result<void>(too_many_definitions()) : Result<void>();
+  }
+
   Result<void> run_all(Statements statements) {
+    DUNLIN_TRY(check_new_names(statements));
     fresh_.clear();
     for (const std::string_view statement : statements) {
       const std::string verb = verb_of(statement);
@@ -247,11 +273,9 @@ class Tables::Script {
       time = std::min(time, kGatewayStamps - 1);
       DUNLIN_TRY(store_.define(definition, time, tables_.self_));
       change_.definitions.push_back({definition, time});
-      // Each definition costs more than the one before, so stop as soon as they cannot fit.
       CborWriter writer(encoded_);
       encode_definition(writer, definition);
-      if (encoded_.size() > kEntryOpsBytesMax)
-        return {Errc::too_large, "the definitions take more than 47 KiB; split the script"};
+      if (encoded_.size() > kEntryOpsBytesMax) return too_many_definitions();
     }
     DUNLIN_ASSIGN(const Store::Settled settled, store_.settle());
     if (settled.freed) tables_.dropped_ = true;

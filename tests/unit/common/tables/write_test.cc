@@ -286,6 +286,9 @@ TEST_F(WriteTest, StopsAScriptWhoseDefinitionsCannotFit) {
   for (int i = 0; i < 60; ++i)
     script += "CREATE VIEW v" + std::to_string(i) + " AS SELECT '" + std::string(900, 'x') + "';";
   EXPECT_THAT(refused_definition(script + "NO SQL"), HasSubstr("definitions take more than 47"));
+  script = "DROP TABLE unknown;";  // would fail if any statement ran
+  for (int i = 0; i < 3000; ++i) script += "CREATE INDEX i" + std::to_string(i) + " ON kv(value);";
+  EXPECT_THAT(refused_definition(script), HasSubstr("definitions take more than 47"));
 }
 
 TEST_F(WriteTest, ANodeAtItsQuotaDeletesAndDrops) {
