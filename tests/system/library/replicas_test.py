@@ -1,6 +1,8 @@
 """Tests handles that replicate: as peers, and as devices of a fleet."""
 # check: short targets=shipped,example-logger,example-logger-c packages=iproute2
 import concurrent.futures
+import contextlib
+import os
 import subprocess
 import sys
 
@@ -83,6 +85,29 @@ def test_a_connected_handle_outlasts_a_restart_whose_first_write_is_a_transactio
     with db.transaction():  # a gateway begins a new log with its first change
         id, = db.execute("INSERT INTO stock(item, n) VALUES('fuse', 2) RETURNING id").fetchone()
     assert next(changes).after == {"id": id, "item": "fuse", "n": 2}
+
+
+@pytest.mark.parametrize("author", ["agent", "gateway"])
+def test_an_agent_with_full_tables_writes_again_after_a_delete(rig, broker, start_node, author):
+    link = f"broker.url = '{broker}'\n"
+    gateway = dunlin.connect(start_node("gateway", "gateway", link).data)
+    agent = dunlin.connect(start_node("agent", "agent", link + "storage.max_bytes = '2MiB'\n[tables]").data)
+    writer = agent if author == "agent" else gateway
+    writer.execute("CREATE TABLE photos(id INTEGER PRIMARY KEY, data)")
+    with contextlib.suppress(dunlin.FullError):
+        for number in range(30):
+            writer.execute("INSERT INTO photos VALUES(?, ?)", [number, os.urandom(40_000)])
+
+    def takes_writes():
+        try:
+            agent.kv["valve"] = "open"
+            return True
+        except dunlin.FullError:
+            return False
+    rig.eventually(lambda: same("the agent's room", takes_writes(), False))
+    writer.execute("DELETE FROM photos WHERE id > 3")
+    rig.eventually(lambda: same("the agent's room", takes_writes(), True))
+    rig.eventually(lambda: same("the photos", agent.query("SELECT count(*) FROM photos").fetchone(), (4,)))
 
 
 def test_an_agent_without_tables_takes_readings_and_says_what_it_lacks(start_node):
