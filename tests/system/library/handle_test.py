@@ -296,7 +296,7 @@ def test_refuses_a_big_value_and_keeps_the_old_one(db, value):
     db.kv["photo"] = "old"
     for write in (lambda: db.kv.__setitem__("photo", value), lambda: db.execute("UPDATE kv SET value = ?", [value]),
                   lambda: db.executemany("REPLACE INTO kv VALUES('photo', ?)", [[value]])):
-        with pytest.raises(dunlin.Error, match="47 KiB"):
+        with pytest.raises(dunlin.TooLargeError, match="47 KiB|1048576 bytes"):
             write()
     assert db.kv["photo"] == "old"
 

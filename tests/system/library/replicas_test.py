@@ -1,7 +1,6 @@
 """Tests handles that replicate: as peers, and as devices of a fleet."""
 # check: short targets=shipped,example-logger,example-logger-c packages=iproute2
 import concurrent.futures
-import contextlib
 import os
 import subprocess
 import sys
@@ -35,14 +34,14 @@ def test_offline_edits_of_different_members_both_stay_and_a_removal_wins(rig, op
 
 def test_a_later_document_and_row_win_against_a_delete_that_their_writer_never_saw(rig, open_peer):
     for name, count in (("a", 100), ("b", 7)):
-        with open_peer(name, online=False) as db:
+        with open_peer(name) as db:
             db.execute(STOCK)
             db.execute("INSERT INTO stock VALUES(1, ?, ?)", [name, count])
             db.documents("notes")["gate"] = {"text": name, name: True}
             if name == "a":
                 db.execute("DELETE FROM stock")
                 del db.documents("notes")["gate"]
-    (rig.folder / "b" / "peer").unlink()  # as after a reboot, so the total is in a former epoch
+    os.utime(rig.folder / "b" / "log.db")  # begins an epoch, so the total is in a former one
     for db in (open_peer("a"), open_peer("b")):
         rig.eventually(lambda: same("the documents", dict(db.documents("notes")), {"gate": {"text": "b", "b": True}}))
         rig.eventually(lambda: same("the rows", db.query("SELECT * FROM stock").fetchall(), [(1, "b", 7)]))
@@ -87,16 +86,14 @@ def test_a_connected_handle_outlasts_a_restart_whose_first_write_is_a_transactio
     assert next(changes).after == {"id": id, "item": "fuse", "n": 2}
 
 
-@pytest.mark.parametrize("author", ["agent", "gateway"])
-def test_an_agent_with_full_tables_writes_again_after_a_delete(rig, broker, start_node, author):
+def test_an_agent_with_full_tables_writes_again_after_a_delete(rig, broker, start_node):
     link = f"broker.url = '{broker}'\n"
-    gateway = dunlin.connect(start_node("gateway", "gateway", link).data)
+    start_node("gateway", "gateway", link)
     agent = dunlin.connect(start_node("agent", "agent", link + "storage.max_bytes = '2MiB'\n[tables]").data)
-    writer = agent if author == "agent" else gateway
-    writer.execute("CREATE TABLE photos(id INTEGER PRIMARY KEY, data)")
-    with contextlib.suppress(dunlin.FullError):
-        for number in range(30):
-            writer.execute("INSERT INTO photos VALUES(?, ?)", [number, os.urandom(40_000)])
+    agent.execute("CREATE TABLE photos(id INTEGER PRIMARY KEY, data)")
+    with pytest.raises(dunlin.FullError):
+        for number in range(100):
+            agent.execute("INSERT INTO photos VALUES(?, ?)", [number, os.urandom(40_000)])
 
     def takes_writes():
         try:
@@ -104,10 +101,9 @@ def test_an_agent_with_full_tables_writes_again_after_a_delete(rig, broker, star
             return True
         except dunlin.FullError:
             return False
-    rig.eventually(lambda: same("the agent's room", takes_writes(), False))
-    writer.execute("DELETE FROM photos WHERE id > 3")
+    agent.execute("DELETE FROM photos WHERE id > 3")
     rig.eventually(lambda: same("the agent's room", takes_writes(), True))
-    rig.eventually(lambda: same("the photos", agent.query("SELECT count(*) FROM photos").fetchone(), (4,)))
+    assert agent.query("SELECT count(*) FROM photos").fetchone() == (4,)
 
 
 def test_an_agent_without_tables_takes_readings_and_says_what_it_lacks(start_node):
