@@ -204,6 +204,9 @@ void read_broker(config::Table broker, NodeConfig& out) {
     options.transport.more_urls.assign(urls.begin() + 1, urls.end());
   } else if (!out.member_files.certificate.empty()) {
     broker.add_error("url", "is missing, and this node's bundle names no broker");
+  } else {
+    for (const char* const key : {"ca_file", "cert_file"})
+      if (broker.has(key)) broker.add_error(key, "has no effect without url");
   }
   options.transport.plain = broker.boolean("plain", false);
   for (const std::string& text : urls) {

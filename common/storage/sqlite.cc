@@ -176,14 +176,16 @@ Result<Connection> Connection::open(const std::string& path, int flags) {
   Connection connection;
   // SQLite would create the file for all to read. It gives the file's mode to the WAL and its
   // index.
-  const bool creates = (flags & SQLITE_OPEN_CREATE) != 0 && path != ":memory:";
-  if (creates) reserve_private_file(path);
+  const bool creates = (flags & SQLITE_OPEN_CREATE) != 0;
+  const bool in_memory = path.starts_with(':');
+  if (creates && !in_memory) reserve_private_file(path);
   sqlite3* db = nullptr;
   const int code = sqlite3_open_v2(path.c_str(), &db, flags | SQLITE_OPEN_NOMUTEX, checksum_vfs());
   connection.db_.reset(db);
   if (code != SQLITE_OK) return sqlite_error(db, "cannot open " + path);
-  if (creates) {
-    const std::string file = sqlite3_db_filename(db, "main");  // `path` may be a link
+  // `path` may be a link. A database in memory has no file name.
+  if (const char* const name = sqlite3_db_filename(db, "main"); creates && name && *name != 0) {
+    const std::string file = name;
     for (const char* const suffix : {"", "-wal", "-shm"}) close_to_others(file + suffix);
   }
   sqlite3_extended_result_codes(db, 1);

@@ -80,7 +80,8 @@ def test_a_sink_shares_its_files_only_with_the_group_of_a_shared_folder(rig):
 def test_the_folders_of_a_fleet_and_of_a_backup_are_closed(rig, gateway):
     rig.dunlin("fleet", "init", "farm", "--dir", "farm")
     gateway.dunlin("snapshot", "save", "saved")
-    same("open files", [open_to_others(rig.folder / name) for name in ("farm", "saved")], [[], []])
+    # The copy of the user's configuration keeps its mode for a restore, within the closed folder.
+    same("open files", [open_to_others(rig.folder / name) for name in ("farm", "saved")], [[], ["gateway.toml"]])
 
 
 def add_users(rig):

@@ -195,6 +195,7 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
   if (!rights.token && rights.role.empty() && shows_credential_of_dunlin(request)) {
     rights.read = rights.write = false;
     rights.open_paths.clear();
+    rights.local_stranger.reset();
   }
   if (rights.account && !rights.account->labels.empty()) rights.labels = rights.account->labels;
   if (!rights.labels.empty()) rights.append = rights.write = rights.admin = false;
@@ -237,7 +238,7 @@ void Guard::add_loopback(const http::Request& request, bool ask_kernel, Rights& 
   rights.read = rights.write = !proxied && anonymous_writes_;
   rights.open_paths = {"/readyz"};
   if (!metrics_have_readings_) rights.open_paths.insert("/metrics");
-  if (rights.read || !ask_kernel || shows_credential_of_dunlin(request)) return;
+  if (rights.read || !ask_kernel) return;
   // The question to the kernel is too costly for each write and each scrape.
   const bool reveals = permission_of(request) == feature::Permission::append
                            ? may_be_import(request)
