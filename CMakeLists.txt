@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25...4.4)
-project(dunlin VERSION 0.5.0 LANGUAGES C CXX
+project(dunlin VERSION 0.6.0 LANGUAGES C CXX
         DESCRIPTION "A replicated sensor log for fleets")
 
 option(DUNLIN_TESTS "Build tests and benchmarks" ON)

@@ -39,7 +39,7 @@ STOPSIGNAL SIGTERM
 # Makes `dunlin server --host localhost` listen where the published ports lead, and makes each reader
 # on an HTTP port need a token.
 ENV container=docker
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 ARG REVISION=
 LABEL org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}" \
