@@ -16,6 +16,7 @@
 #include "common/base/wall_clock.h"
 #include "common/storage/history.h"
 #include "common/storage/log_store.h"
+#include "common/storage/page_checksums.h"
 #include "common/storage/repair.h"
 #include "common/storage/salvage.h"
 #include "common/storage/schema.h"
@@ -85,7 +86,7 @@ Result<void> migrate(Connection& db, const LogStore::Options& options) {
   const std::size_t done = version == 0 ? 0 : schema_steps(version == kLogFormat.newest).size();
   if (done >= steps.size()) return {};
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db));
-  for (const char* step : steps.subspan(done)) DUNLIN_TRY(db.execute(step));
+  for (const char* step : steps.subspan(done)) DUNLIN_TRY(create_tables(db, step));
   DUNLIN_TRY(
       write_version(db, kLogFormat, options.history ? kLogFormat.newest : kLogFormat.oldest));
   return transaction.commit();

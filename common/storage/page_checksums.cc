@@ -22,6 +22,7 @@ constexpr int kWalHeader = 32, kFrameHead = 24;
 std::atomic<std::uint32_t> last_damaged_page = 0;
 // SQLite writes the header of a copy last, so the header cannot say that the copy has checksums.
 thread_local int page_bytes_of_copy = 0;
+thread_local bool creating_tables = false;
 
 // The file of the wrapped VFS follows this struct in memory.
 struct alignas(8) CheckedFile : sqlite3_file {
@@ -76,6 +77,7 @@ int read_checked(sqlite3_file* handle, void* out, int size, sqlite3_int64 offset
   if (file.is_whole_frame(size, offset) && !has_valid_checksum(bytes.subspan(kFrameHead)))
     std::memset(out, 0, kFrameHead);
   if (!file.checks(size, offset) || has_valid_checksum(bytes)) return SQLITE_OK;
+  if (creating_tables && std::ranges::count(bytes, 0) == size) return SQLITE_OK;
   if (file.database == &file) last_damaged_page = static_cast<std::uint32_t>(offset / size + 1);
   return SQLITE_CORRUPT;
 }
@@ -219,6 +221,13 @@ const char* checksum_vfs() {
 void enable_page_checksums(Connection& db) {
   int bytes = kPageTrailerBytes;
   sqlite3_file_control(db.raw(), "main", SQLITE_FCNTL_RESERVE_BYTES, &bytes);
+}
+
+Result<void> create_tables(Connection& db, const char* sql) {
+  creating_tables = true;
+  const Result<void> done = db.execute(sql);
+  creating_tables = false;
+  return done;
 }
 
 Result<void> vacuum_into(Connection& db, const std::string& path) {

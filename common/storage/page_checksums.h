@@ -15,6 +15,10 @@ inline constexpr std::size_t kPageTrailerBytes = 16;
 const char* checksum_vfs();
 // Gives the pages of a database checksums. The database must have no pages yet.
 void enable_page_checksums(Connection& db);
+// Runs SQL that adds tables to a file with a pointer map. SQLite then reads the places of pages
+// that it has moved away, also if it has never written them. So pages of zeros count as sound
+// meanwhile.
+Result<void> create_tables(Connection& db, const char* sql);
 // Writes a compact copy of a database, which has checksums if the original has them.
 Result<void> vacuum_into(Connection& db, const std::string& path);
 

@@ -45,8 +45,7 @@ TEST(CopiedCards, CountEachAdditionOnce) {
   for (const std::uint64_t seed : {8U, 14U, 47U, 111U, 175U}) {
     const RunResult result = cards->run({.seed = seed});
     EXPECT_THAT(result.problems, testing::IsEmpty()) << seed;
-    // The copies of these two drop changes.
-    EXPECT_EQ(result.about.ends_with("warned"), seed == 47 || seed == 175) << seed;
+    EXPECT_EQ(result.about.ends_with("warned"), seed == 47) << seed;  // that copy drops changes
   }
 }
 

@@ -85,8 +85,11 @@ TEST_F(SelfDefiningStreamsTest, ABadValueDoesNotAffectOthers) {
   mixed.add_real("bad\nname", 2);
   mixed.add_text("picture", std::string(SelfDefiningStreams::kTextBytesMax + 1, 'x'));
   mixed.add_real("y", 3);
-  ASSERT_TRUE(streams_.add(mixed, {42, false}, sink_).ok());
-  ASSERT_TRUE(streams_.flush(sink_).ok());
+  Reading recorded = mixed;
+  EXPECT_EQ(streams_.add(recorded, {42, false}, sink_).error().code, Errc::too_large);
+  SelfDefiningStreams live;  // a sensor cannot send its reading again
+  ASSERT_TRUE(live.add(mixed, {42, false}, sink_).ok());
+  ASSERT_TRUE(live.flush(sink_).ok());
   EXPECT_THAT(sink_.lines(), ElementsAre("a 42 x=1 y=3"));
   EXPECT_TRUE(mixed.complaint);
 }

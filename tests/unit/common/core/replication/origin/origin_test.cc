@@ -80,7 +80,10 @@ TEST_F(OriginTest, AWriteNamesTheRowsThatItStores) {
   append.first_row = 11;
   ASSERT_TRUE(step(append).ok());
   for (const Interval stored : {Interval{11, 14}, Interval{15, 16}}) {
-    pass(stored.first == 11 ? 1s : 10s);
+    if (stored.first == 15) {
+      ASSERT_TRUE(step(Flush{}).ok());
+    }
+    pass(1s);
     const auto writes = take<Write>();
     ASSERT_EQ(writes.size(), 1u);
     EXPECT_EQ(writes[0].rows.intervals(), std::vector{stored});
