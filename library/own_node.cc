@@ -61,7 +61,9 @@ class OwnNode final : public Backend {
       // An empty write waits until tables.db is built. A long rebuild goes on in the background.
       const Result<SharedTables::Written> built = service_->write("");
       const Errc code = built.ok() ? Errc::timeout : built.error().code;
-      if (code != Errc::timeout && code != Errc::backpressure) return built.error();
+      // On a full disk, the readings must stay in reach.
+      if (code != Errc::timeout && code != Errc::backpressure && code != Errc::storage_full)
+        return built.error();
     }
     context_.emplace(
         feature::Context::Parts{running, config_, logs_->path(), service_.get(), logs_.get()});

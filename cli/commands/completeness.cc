@@ -3,8 +3,11 @@
 #include <cstdio>
 #include <thread>
 
+#include "common/base/data_files.h"
+#include "common/base/text.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
+#include "common/node/journal_records.h"
 #include "common/query/output/format_table.h"
 #include "common/query/warnings_json.h"
 
@@ -42,6 +45,14 @@ Result<void> CompletenessCheck::take_snapshot() {
 
 Result<void> CompletenessCheck::ask(const series::ReadSet& question) {
   DUNLIN_ASSIGN(const bool peers, has_peers());
+  if (!question.empty() && args_.node.has_files() && !open_node(args_.node).ok()) {
+    const std::uint64_t waiting =
+        node::journal::count_waiting_rows(log_file_in(args_.node.data_dir) + kJournalSuffix);
+    if (waiting > 0)
+      warnings_ = {
+          {Warning::Code::incomplete, "The node was killed, and its next start will add the last " +
+                                          count_of(waiting, "reading") + "."}};
+  }
   if (question.empty() || !peers) return {};
   DUNLIN_ASSIGN(const Duration patience, parse_duration(waits() ? args_.wait_complete : "0s"));
   const Instant deadline = steady_now() + patience;

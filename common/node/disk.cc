@@ -534,14 +534,13 @@ void Disk::set_confirmed(std::map<LogId, IntervalSet> confirmed) {
   confirmed_ = std::move(confirmed);
 }
 
-// Returns the segments that a peer must drop. `written` is the growth since the last call.
+// Returns the segments that a peer must drop. `written` is the file's last growth on a low disk.
 Result<std::vector<OldSegment>> Disk::oldest_of_group(const replication::StorageUsed& used,
                                                       std::uint64_t written) {
   // Another program may have filled the disk only for a moment, so free no more than new entries
   // need. They use the free pages of the file.
   const std::uint64_t room = used.room(options_.drop_below);
-  const std::uint64_t wanted =
-      full_ ? room + kRoomLeast : 2 * std::min(written, options_.check_bytes);
+  const std::uint64_t wanted = full_ ? room + kRoomLeast : 2 * written;
   const std::uint64_t needed =
       std::max(used.excess(options_.retain_bytes), wanted - std::min(wanted, room));
   if (needed > 0) return store_->first_written(needed, latest_credible_stamp());
@@ -626,10 +625,11 @@ void Disk::check_space(bool force) {
       store_->pass(std::chrono::duration_cast<Duration>(now - checked_at_), arrival_spacing());
   if (!passed.ok()) telemetry::warn("retention_failed", {{"error", passed.error().message()}});
   checked_at_ = now;
-  const std::uint64_t written = std::exchange(written_since_check_, 0);
+  written_since_check_ = 0;
   const Result<std::uint64_t> refused = store_->quarantine().count();
   Result<replication::StorageUsed> used = measure();
   if (used.ok()) used->written = bytes_written();
+  const DiskState before = state();
   {
     const std::lock_guard lock(mutex_);
     if (refused.ok()) state_.quarantined = *refused;
@@ -658,7 +658,8 @@ void Disk::check_space(bool force) {
     if (own && !is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
   }
   reply_(*used);
-  retire(*used, written);
+  const bool was_low = before.database_bytes > 0 && before.disk_free < options_.drop_below;
+  retire(*used, was_low ? used->bytes - std::min(used->bytes, before.database_bytes) : 0);
   tight_ = used->disk_free < kTightBytes;  // a writer that was refused may be waiting for room
   shrink(*used);
   reconsider();

@@ -111,7 +111,7 @@ Result<std::vector<replication::Append>> Journal::recover() {
   }
   std::vector<replication::Append> replay;
   const bool copied = fitting && fitting->file != file_identity_;
-  if (!fitting || (copied && !options_.replays_copies)) return replay;
+  if (!fitting) return replay;
 
   IntervalSet missing = fitting->missing;
   missing.insert({fitting->next_row, kSeqMax});
@@ -126,6 +126,13 @@ Result<std::vector<replication::Append>> Journal::recover() {
     next_row = std::max(next_row, head.numbers.last + 1);
   }
   for (const replication::Append& append : replay) missing_.insert(append.row_numbers());
+  if (copied && !options_.replays_copies && !replay.empty()) {
+    telemetry::warn("readings_not_stored",
+                    {{"readings", std::exchange(missing_, {}).count()},
+                     {"error", "the folder is a copy, and its original may have sent them"},
+                     {"next", "start and stop the original once, if it has not run since"}});
+    replay.clear();
+  }
   next_row_ = next_row;
   next_source_ = sources.empty() ? 1 : sources.rbegin()->first + 1;
   if (!copied) id_ = fitting->journal;

@@ -1,6 +1,9 @@
 #include "common/node/journal_records.h"
 
+#include <unistd.h>
+
 #include "common/core/codec/varint.h"
+#include "common/storage/mapped_records.h"
 
 namespace dunlin::node::journal {
 
@@ -235,6 +238,21 @@ Result<Rows> decode_rows(ByteView record, std::size_t fields) {
   }
   DUNLIN_TRY(in.state());
   return rows;
+}
+
+// Assumes that the last commit has come through.
+std::uint64_t count_waiting_rows(const std::string& path) {
+  if (::access(path.c_str(), F_OK) != 0) return 0;
+  const Result<storage::MappedRecords> file = storage::MappedRecords::open(path, 0);
+  IntervalSet waiting;
+  for (const ByteView record : file.ok() ? file->records() : std::vector<ByteView>()) {
+    const auto kind = static_cast<Kind>(record.front());
+    if (kind == Kind::checkpoint) waiting = decode_checkpoint(record).value_or({}).missing;
+    if (kind != Kind::rows) continue;
+    if (const Result<RowsHead> head = decode_rows_head(record); head.ok())
+      waiting.insert(head->numbers);
+  }
+  return waiting.count();
 }
 
 }  // namespace dunlin::node::journal

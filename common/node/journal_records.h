@@ -38,4 +38,7 @@ void put_rows(Bytes& out, const RowsHead& head, const Rows& rows);
 Result<RowsHead> decode_rows_head(ByteView record);
 Result<Rows> decode_rows(ByteView record, std::size_t fields);
 
+// Returns how many rows of a stopped node's journal wait for its next start; 0 after any error.
+std::uint64_t count_waiting_rows(const std::string& path);
+
 }  // namespace dunlin::node::journal

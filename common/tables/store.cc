@@ -112,7 +112,8 @@ Result<void> Store::create() {
   // Even one put changes four pages, so a new file gets small ones.
   if (version == 0)
     DUNLIN_TRY(db_.execute("PRAGMA page_size = 2048; PRAGMA auto_vacuum = INCREMENTAL"));
-  DUNLIN_TRY(db_.execute("PRAGMA legacy_alter_table = ON"));
+  // Debian's default writes zeros over freed pages, for which a full disk has no room in the WAL.
+  DUNLIN_TRY(db_.execute("PRAGMA legacy_alter_table = ON; PRAGMA secure_delete = FAST"));
   DUNLIN_TRY(db_.query_text("PRAGMA journal_mode = WAL"));
   DUNLIN_TRY(
       db_.execute("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -8000;"

@@ -39,6 +39,11 @@ namespace {
 constexpr std::size_t kPayloadBytesMax = 64 * 1024;
 constexpr std::size_t kQueueMessagesMax = 10'000;
 constexpr std::size_t kQueueBytesMax = 4 << 20;
+// At a quarter of these limits, the transport waits for the input, and so the broker keeps the
+// rest. That stops all connections of the process, so the wait must end long before a keep-alive is
+// due.
+constexpr std::size_t kQueueWaitShare = 4;
+constexpr std::chrono::seconds kQueueWait{5};
 constexpr std::chrono::days kSessionExpiry{7};
 // After a start, the broker first repeats its unacknowledged messages; mosquitto has at most 20.
 constexpr int kInFlightMax = 100;
@@ -113,14 +118,16 @@ void add_name(Reading& reading, const FirstTags::Device& device) {
   reading.add_text("friendly_name", device.name + channel);
 }
 
-// Passes messages from the transport's thread to the driver's. Drops new messages when full.
+// Passes messages from the transport's thread to the driver's. Drops new messages only if the
+// driver has been stuck for a while.
 class Mailbox final : public TransportEvents {
  public:
   using Wanted = std::function<bool(std::string_view topic, bool retained)>;
   // `outage` says for how long the input has been away from the broker already.
-  Mailbox(InputSink& sink, Inbox& inbox, Duration outage, Wanted wanted)
+  Mailbox(InputSink& sink, Inbox& inbox, std::stop_token stop, Duration outage, Wanted wanted)
       : sink_(sink),
         inbox_(inbox),
+        stop_(std::move(stop)),
         wanted_(std::move(wanted)),
         away_since_(std::chrono::steady_clock::now() - outage) {}
 
@@ -144,7 +151,12 @@ class Mailbox final : public TransportEvents {
     if (!wanted_(topic, retained)) return;
     if (packet.repeated && inbox_.knows(packet.id, topic, payload)) return;
     const Stamp stamp = sink_.now();
-    const std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
+    const auto has_room = [this] {
+      return messages_.size() < kQueueMessagesMax / kQueueWaitShare &&
+             bytes_ < kQueueBytesMax / kQueueWaitShare;
+    };
+    if (!stuck_ && !has_room()) stuck_ = !emptied_.wait_for(lock, stop_, kQueueWait, has_room);
     if (messages_.size() >= kQueueMessagesMax || bytes_ + payload.size() > kQueueBytesMax) {
       ++lost_;
     } else {
@@ -176,6 +188,8 @@ class Mailbox final : public TransportEvents {
     const auto filled = [&] { return !messages_.empty() || lost_ > 0 || problem_ || connected_; };
     deadline ? filled_.wait_until(lock, stop, *deadline, filled) : filled_.wait(lock, stop, filled);
     bytes_ = 0;
+    stuck_ = false;
+    emptied_.notify_one();
     return {std::exchange(messages_, {}), std::exchange(lost_, 0),
             std::exchange(problem_, std::nullopt), std::exchange(connected_, false)};
   }
@@ -183,10 +197,12 @@ class Mailbox final : public TransportEvents {
  private:
   InputSink& sink_;
   Inbox& inbox_;
+  const std::stop_token stop_;
   const Wanted wanted_;
   std::mutex mutex_;
   std::optional<std::chrono::steady_clock::time_point> away_since_;
-  std::condition_variable_any filled_;
+  std::condition_variable_any filled_, emptied_;
+  bool stuck_ = false;  // a wait for room has failed since the last take()
   std::deque<Message> messages_;
   std::size_t bytes_ = 0;
   std::uint64_t lost_ = 0;
@@ -290,7 +306,7 @@ class MqttInput final : public Input {
                             std::to_string(short_hash(link.url + link.client_id)),
                         sink));
     }
-    Mailbox mailbox(sink, inbox_, outage, [&](std::string_view topic, bool retained) {
+    Mailbox mailbox(sink, inbox_, stop, outage, [&](std::string_view topic, bool retained) {
       if (options_.announcements.arrive_on(topic)) return true;
       if (is_ignored(topic)) return false;
       if (retained && !options_.retained) sink.may_be_quiet(kKnownSensorQuiet);

@@ -168,8 +168,26 @@ def test_a_restored_journal_doubles_no_reading_of_a_fleet(rig, broker):
 def test_a_copy_of_a_lone_folder_has_all_readings(rig):
     taken = log_until_killed(rig.folder / "data", 0, 20, signal.SIGTERM)
     shutil.copytree(rig.folder / "data", rig.folder / "copy", ignore=shutil.ignore_patterns("*.sock"))
+    assert "next start will add the last" in rig.run("dunlin", "sql", "--data-dir", "copy", "SELECT * FROM samples").stderr
     with dunlin.open(rig.folder / "copy") as db:
         check_once(logged(db), taken)
+
+
+def test_an_input_takes_a_backlog_that_is_larger_than_its_queue(rig, broker):
+    node = Node(rig, "gateway", "node", f'[[input]]\ntype = "mqtt"\nurl = "{broker}"\ntopics = ["queued"]').start()
+
+    def publish(lines):
+        subprocess.run(["mosquitto_pub", "-p", broker.rpartition(":")[2], "-q", "1", "-t", "queued", "-l"],
+                       input="".join(lines), text=True, check=True)
+
+    def is_subscribed():
+        publish(['{"other": 0}\n'])
+        expect(node.sql("SELECT 1 FROM samples WHERE stream = 'queued'"), "no message has come")
+    rig.eventually(is_subscribed)
+    node.stop()
+    publish('{"n": %d, "text": "%s"}\n' % (n, "x" * 12_000) for n in range(900))
+    node.start()
+    rig.eventually(lambda: check_once(numbers(node, "queued"), range(900)))
 
 
 def test_readings_from_before_a_reboot_keep_their_own_boot(rig):

@@ -5,6 +5,7 @@ import contextlib
 import os
 import shutil
 import subprocess
+import sys
 import warnings
 
 import pytest
@@ -147,3 +148,28 @@ def test_the_program_of_a_peer_starts_on_a_full_disk(rig, mount, key, end):
     getattr(peer, end)()
     fill(disk, 0)
     peer.start(key).awaits("SELECT value FROM kv", [["open"]])
+
+
+def test_a_killed_program_opens_its_folder_on_a_full_disk(mount, key):
+    disk = mount(24)
+    subprocess.run([sys.executable, "-c", f"import dunlin, os; db = dunlin.open('{disk}', group='{key.read_text().strip()}');"
+                    "db.append('log', n=1); os._exit(0)"], check=True)
+    fill(disk, 0)
+    with dunlin.open(disk, group=key) as db:
+        assert span(db) == (1, 1, 1)
+
+
+def test_tables_that_have_filled_the_disk_can_be_dropped(rig, mount):
+    with dunlin.open(mount(40) / "data") as db:
+        db.execute("CREATE TABLE photos(id INTEGER PRIMARY KEY, data BLOB)")
+        with pytest.raises(dunlin.FullError):
+            for n in range(1000):
+                db.execute("INSERT INTO photos VALUES(?, ?)", [n, os.urandom(40_000)])
+        assert n > 100
+        db.execute("DROP TABLE photos")
+
+        def writes_again():
+            with contextlib.suppress(dunlin.FullError):
+                return db.kv.update(valve="open")
+            expect(False, "the disk still counts as full")
+        rig.eventually(writes_again)

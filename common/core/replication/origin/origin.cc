@@ -560,7 +560,11 @@ Result<void> Origin::change(const Moment& now, const Change& change) {
   // it.
   const bool frees = change.passes_limit ||
                      (change.of_snapshot && (!awaits_acks() || !c_.peers.gateways().empty()));
-  if (write_failed_ || (full && !frees))
+  // Only a snapshot frees the logs, and it may take two thirds of their size. So that room stays.
+  const std::uint64_t reserve = options_.disk_free_min / 2;
+  const std::uint64_t snapshot = used_.own_tables.value_or(0) / 3 * 2;
+  const bool needs_rest = snapshot > kEntryOpsBytesMax && used_.room(reserve) < snapshot;
+  if (write_failed_ || ((full || needs_rest) && !frees))
     return {Errc::storage_full, "the disk has no room for changes of the tables"};
   if (c_.table_logs.refuses_own() && !frees)
     return {Errc::storage_full,

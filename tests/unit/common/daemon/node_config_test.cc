@@ -66,7 +66,7 @@ TEST(NodeConfig, GatewaysLeaveMoreOfTheDiskFreeThanAgents) {
 
 TEST(NodeConfig, ALinkTakesRatesAndRefusesSettingsWithoutEffect) {
   const ReadConfig read(
-      "broker.url = 'mqtt://127.0.0.1:1883'\n[link]\nbudget = \"5MB/month\"\ncatch_up_rate = "
+      "[broker]\nurl = 'mqtt://127.0.0.1:1883'\n[link]\nbudget = \"5MB/month\"\ncatch_up_rate = "
       "\"2kB/s\"\n");
   EXPECT_THAT(read.errors, IsEmpty());
   EXPECT_EQ(read.options.link.budget_bytes, 5'000'000u);
