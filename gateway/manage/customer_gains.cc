@@ -58,15 +58,25 @@ Result<std::set<std::string>> gaining_labels(const Context& context,
   return gaining;
 }
 
+// Reads the record that gateway/table_grants keeps beyond the last customer's account.
+Result<bool> fleet_has_had_customers(const Context& context) {
+  DUNLIN_ASSIGN(const fleet::Plan plan,
+                fleet::read_plan(context.config().database.data_dir, kLatestUtc));
+  for (auto [row, end] = plan.settings.equal_range(fleet::kTableGrantsScope); row != end; ++row) {
+    if (row->second.key == "customers" && row->second.value) return true;
+  }
+  return false;
+}
+
 // The labels of a device whose readings may pass from one customer to another.
 struct LabelMove {
   std::set<std::string> from = {}, to = {};
 };
 
-// `before` includes the removed labels. The former customer's account may be gone by now, or the
-// new one's may not exist yet, so a customer on either side is enough.
+// `before` includes the removed labels. The former customer's account may be gone by now, and the
+// new one's may not exist yet. So once a fleet has had customers, any lost label may have had one.
 Result<LabelMove> find_label_move(const CustomerLabels& customers, const series::Labels& before,
-                                  const series::Labels& changes) {
+                                  const series::Labels& changes, bool had_any_customer) {
   LabelMove found;
   for (const auto& [added, change] : changes) {
     if (!change.attached) continue;
@@ -75,7 +85,7 @@ Result<LabelMove> find_label_move(const CustomerLabels& customers, const series:
       if (other == added) continue;
       const bool stays = changes.contains(other) ? changes.at(other).attached : row.attached;
       DUNLIN_ASSIGN(const bool had_customer, customers.may_have_customer(other));
-      if (!gains && (stays || !had_customer)) continue;
+      if (!gains && (stays || !(had_customer || had_any_customer))) continue;
       found.from.insert(other);
       found.to.insert(added);
     }
@@ -112,13 +122,15 @@ Result<std::string> gains_by_labels(const Context& context, api::Guard& guard,
   DUNLIN_ASSIGN(const auto devices, series::Replacements::beside(context.log_path()));
   DUNLIN_ASSIGN(const auto rows, fleet::read_labels(context.config().database.data_dir));
   auto before = series::labels_by_node(rows, devices.successors);
-  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
+  DUNLIN_ASSIGN(const bool had_any_customer, fleet_has_had_customers(context));
   LabelMove all;
   std::vector<std::string> names;
   for (const auto& each : series::labels_by_node(changed, devices.successors)) {
     const std::string& id = each.first;
-    DUNLIN_ASSIGN(LabelMove found, find_label_move(customers, before[id], each.second));
-    if (found.to.empty() || !may_have_sensor_readings(reader, id)) continue;
+    DUNLIN_ASSIGN(LabelMove found,
+                  find_label_move(customers, before[id], each.second, had_any_customer));
+    // A device without readings here counts, too, because it may have recorded offline.
+    if (found.to.empty()) continue;
     all.from.merge(found.from);
     all.to.merge(found.to);
     if (names.size() == kNamedMax) {

@@ -39,9 +39,18 @@ def test_another_customer_gets_the_history_only_after_a_confirmation(rig, gate):
     done = rig.run("dunlin", "label", "add", "used", "cafe", "--config", gate.config)
     expect(done.returncode and "label cafe would see all earlier readings of used" in done.stderr, done)
     same("without consent", cafe.sql(count), [[0]])
-    gate.dunlin("label", "add", "unused", "cafe")
+    done = rig.run("dunlin", "label", "add", "unused", "cafe", "--config", gate.config)
+    expect(done.returncode and "earlier readings of unused" in done.stderr, done)  # it may have recorded offline
     gate.dunlin("label", "add", "used", "cafe", "--yes")
     same("with consent", cafe.sql(count), [[1]])
+
+
+def test_a_move_is_asked_about_while_no_customer_has_an_account(rig, gate):
+    record = "SELECT 1 FROM fleet_settings WHERE scope = 'table_grants' AND key = 'customers'"
+    rig.eventually(lambda: expect(gate.sql(record), "the fleet has no record of its customers"))
+    gate.dunlin("token", "revoke", "bakery")
+    gate.dunlin("label", "remove", "used", "bakery")
+    is_asked_about(gate, {"cafe": True})
 
 
 def test_a_move_is_asked_about_before_the_next_customer_has_a_token(gate):
