@@ -183,10 +183,28 @@ def test_a_refused_reader_gets_a_token(rig):
     same("a browser", status_for(STRANGER, gate.port, "/v1/status", User_Agent="Mozilla/5.0"), 401)
     [refused] = gate.problems("reads_refused")
     expect('"Prometheus/3.5" of the user eve' in refused["cause"], refused)
+    expect('"Prometheus/3.5"' in rig.run("dunlin", "status", "--config", gate.config).stdout, "the status is silent")
     command = shlex.split(re.search("`dunlin (.*)`", refused["advice"])[1])
     same("the command", command, ["token", "add", "prometheus", "--read"])
     same("with the token", status_for(STRANGER, gate.port, "/metrics", User_Agent="Prometheus/3.5",
                                       Authorization=f"Bearer {gate.dunlin(*command)}"), 200)
+    same("the status", gate.problems("reads_refused"), [])
+
+
+def test_the_status_names_the_readers_that_the_first_token_locks_out(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    prometheus = Client(gate.port, {"User-Agent": "Prometheus/3.5"})
+    same("before the token", prometheus.status_of("/metrics"), 200)
+    token = gate.dunlin("token", "add", "grafana", "--read")
+    for agent, path in ("Mozilla/5.0", "/v1/status"), ("kube-probe/1.33", "/readyz"), ("scanner", "/wp-login.php"):
+        same(agent, Client(gate.port, {"User-Agent": agent}).status_of(path), 401)
+    same("no readers", gate.problems("reads_refused"), [])
+
+    same("after the token", prometheus.status_of("/metrics"), 401)
+    expect('"Prometheus/3.5" of the user' in rig.run("dunlin", "status", "--config", gate.config).stdout,
+           "the status is silent")
+    with_token = Client(gate.port, {"User-Agent": "Prometheus/3.5", "Authorization": f"Bearer {token}"})
+    same("with a token", with_token.status_of("/metrics"), 200)
     same("the status", gate.problems("reads_refused"), [])
 
 

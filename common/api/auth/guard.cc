@@ -87,6 +87,20 @@ bool may_be_import(const http::Request& request) {
   return request.path == "/v1/readings";
 }
 
+// Returns whether a program of this machine tries to read without a token of Dunlin. Leaves out
+// health checks, scanners, writers that start, and our command line, which sends no User-Agent.
+bool is_local_read_without_token(const http::Request& request) {
+  if (!http::is_loopback(request.client_address) || request.tls ||
+      request.proxy != http::Request::Proxy::none || is_proxied(request))
+    return false;
+  if (!request.has_route || request.path == "/readyz" || request.header("user-agent").empty() ||
+      only_prepares_writing(request))
+    return false;
+  // A client of InfluxDB may still send its old password.
+  const bool of_influx = request.path == "/query" || request.path.starts_with("/api/");
+  return of_influx ? !shows_credential_of_dunlin(request) : secrets_of(request).empty();
+}
+
 // A container engine may pass published ports on through a program inside, whose user says nothing
 // about the client. Our image sets the variable.
 bool runs_in_our_image() {
@@ -474,10 +488,17 @@ std::optional<http::Response> Guard::check(const http::Request& request, const R
     return std::nullopt;
   }
   Denial denied = denial_of(rights, needed, request);
+  std::optional<std::string> local_user = rights.local_stranger;
+  if (!local_user && denied.status == 401 && needed <= feature::Permission::read && !appends &&
+      !admits_loopback() && is_local_read_without_token(request)) {
+    const std::optional<uid_t> user =
+        request.loopback_user ? request.loopback_user() : std::nullopt;
+    local_user = user ? user_name(*user) : "";
+  }
   // A person's browser shows the page for signing in instead.
   if (const std::string agent = request.header("user-agent");
-      !appends && rights.local_stranger && !rights.token && !agent.starts_with("Mozilla/"))
-    refused_readers_.add(agent, *rights.local_stranger, utc_now());
+      !appends && local_user && !rights.token && !agent.starts_with("Mozilla/"))
+    refused_readers_.add(agent, *local_user, utc_now());
   if (!appends) return refuse(request, denied);
   if (denied.status == 401 && tokens_.cannot_check(request))
     denied = {503, "tokens_unavailable", "this node cannot check the password or token just now"};

@@ -49,16 +49,14 @@ std::vector<Problem> RefusedReaders::problems(UtcMicros now) const {
     const auto& [agent, user] = program;
     const std::string who = (agent.empty() ? "a program" : foreign_text(agent)) +
                             (user.empty() ? " of an unknown user" : " of the user " + user);
-    problems.push_back(notice_unless(
-        reads.goes_on(Duration(now)),
-        make_problem("reads_refused",
-                     "The device refused " + count_of(reads.count(), "read") +
-                         " without a token from " + who + " on its machine, the last at " +
-                         utc_second_text(reads.last().count()) + ".",
-                     {.since = reads.first().count(),
-                      .advice = "If the program is yours, give it a token from `dunlin token add " +
-                                token_name_for(agent) + " --read` as its password.",
-                      .subject = who})));
+    problems.push_back(make_problem(
+        "reads_refused",
+        "The device refused " + count_of(reads.count(), "read") + " without a token from " + who +
+            " on its machine, the last at " + utc_second_text(reads.last().count()) + ".",
+        {.since = reads.first().count(),
+         .advice = "If the program is yours, give it a token from `dunlin token add " +
+                   token_name_for(agent) + " --read` as its password.",
+         .subject = who}));
   }
   return problems;
 }
