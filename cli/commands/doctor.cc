@@ -272,7 +272,7 @@ class Examination {
     if (config_ && config_->bundle) valid = config_->bundle->membership.certificate.validity();
     if (valid.until == 0 && alone_)
       return say("certificate", "ok",
-                 in_group_ ? "A peer needs none." : "The gateway needs none without a broker.");
+                 in_group_ ? "A peer needs none." : "A node without a broker needs none.");
     if (valid.until == 0)
       return say("certificate", "warning",
                  "The node has none, so anyone who reaches the broker can join.",

@@ -323,8 +323,10 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
           : "dunlin-gateway run --config " + to.config.string();
   std::printf(
       "Restored the backup. Start it with `%s`.\n"
-      "Revocations, users, passwords and access tokens are as of %s.\n"
+      "Revoked members, users, passwords and access tokens are as of %s.\n"
       "Repeat every later change of them, unless a further server has it.\n"
+      "Grants of tables and the labels of devices are the backup's; remove again what you have\n"
+      "removed since, unless another gateway has those changes.\n"
       "All join tokens and sessions have ended.\n"
       "The configuration is the backup's, with its sinks, `max_age` and `max_bytes`.\n%s",
       start.c_str(), utc_second_text(credentials_at).c_str(),
