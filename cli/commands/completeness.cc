@@ -1,5 +1,7 @@
 #include "cli/commands/completeness.h"
 
+#include <sys/socket.h>
+
 #include <cstdio>
 #include <thread>
 
@@ -8,6 +10,7 @@
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/node/journal_records.h"
+#include "common/node/local_socket.h"
 #include "common/query/output/format_table.h"
 #include "common/query/warnings_json.h"
 
@@ -17,6 +20,11 @@ namespace {
 
 // By default, an agent sends a reading within five seconds.
 constexpr Duration kInTransit = std::chrono::seconds(10);
+
+bool is_stopped(const std::string& data_dir) {
+  const auto socket = node::LocalSocket::connect(data_dir, kCommandSocket, SOCK_STREAM);
+  return !socket.ok() && socket.error().code == Errc::closed;
+}
 
 }  // namespace
 
@@ -45,7 +53,7 @@ Result<void> CompletenessCheck::take_snapshot() {
 
 Result<void> CompletenessCheck::ask(const series::ReadSet& question) {
   DUNLIN_ASSIGN(const bool peers, has_peers());
-  if (!question.empty() && args_.node.has_files() && !open_node(args_.node).ok()) {
+  if (!question.empty() && args_.node.has_files() && is_stopped(args_.node.data_dir)) {
     const std::uint64_t waiting =
         node::journal::count_waiting_rows(log_file_in(args_.node.data_dir) + kJournalSuffix);
     if (waiting > 0)
