@@ -40,7 +40,7 @@ void print_settings_warnings(const nlohmann::json& answer) {
 }
 
 constexpr char kYesToUnreachable[] = "Do not ask before making devices unreachable for over a day";
-constexpr char kYesToNewLabels[] =
+constexpr char kYesToLabels[] =
     "Do not ask before a customer gains earlier readings, or devices become unreachable";
 
 Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
@@ -148,7 +148,7 @@ void add_label_commands(CLI::App& app, Command& chosen) {
         Needs::gateway);
     change.with("devices", &NodeArguments::key, "The names of the devices, separated by commas");
     change.app->add_option("labels", given->words, "One or more labels")->required();
-    change.app->add_flag("--yes", given->yes, attached ? kYesToNewLabels : kYesToUnreachable);
+    change.app->add_flag("--yes", given->yes, kYesToLabels);
   }
   NodeCommand(*group, chosen, "list", "List the devices of each label", print_labels,
               Needs::gateway)

@@ -78,6 +78,19 @@ struct LabelMove {
 Result<LabelMove> find_label_move(const CustomerLabels& customers, const series::Labels& before,
                                   const series::Labels& changes, bool had_any_customer) {
   LabelMove found;
+  for (const auto& [removed, change] : changes) {
+    if (change.attached || !before.contains(removed)) continue;
+    DUNLIN_ASSIGN(const bool had_customer, customers.may_have_customer(removed));
+    if (!had_customer) continue;
+    // A label without customers joined this one unasked. Only now does that turn out to be a move.
+    for (const auto& [later, row] : before) {
+      if (!row.attached || changes.contains(later) || row.time <= before.at(removed).time) continue;
+      DUNLIN_ASSIGN(const bool was_asked, customers.may_have_customer(later));
+      if (was_asked) continue;
+      found.from.insert(removed);
+      found.to.insert(later);
+    }
+  }
   for (const auto& [added, change] : changes) {
     if (!change.attached) continue;
     DUNLIN_ASSIGN(const bool gains, customers.may_have_customer(added));

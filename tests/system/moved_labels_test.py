@@ -61,3 +61,10 @@ def test_a_move_is_asked_about_before_the_next_customer_has_a_token(gate):
     gate.dunlin("label", "add", "used", "ovens")
     same("labels", gate.sql("SELECT label FROM device_labels WHERE device = 'used' ORDER BY 1"),
          [["bakery"], ["ovens"]])
+
+
+def test_a_move_that_begins_with_the_new_label_is_asked_about_at_the_removal(gate):
+    gate.dunlin("label", "add", "used", "cafe")
+    is_asked_about(gate, {"bakery": False})
+    gate.dunlin("label", "remove", "used", "bakery", "--yes")
+    same("labels", gate.sql("SELECT label FROM device_labels WHERE device = 'used'"), [["cafe"]])
