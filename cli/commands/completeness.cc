@@ -53,11 +53,12 @@ Result<void> CompletenessCheck::take_snapshot() {
 
 Result<void> CompletenessCheck::ask(const series::ReadSet& question) {
   DUNLIN_ASSIGN(const bool peers, has_peers());
+  Warnings of_journal;
   if (!question.empty() && args_.node.has_files() && is_stopped(args_.node.data_dir)) {
     const std::uint64_t waiting =
         node::journal::count_waiting_rows(log_file_in(args_.node.data_dir) + kJournalSuffix);
     if (waiting > 0)
-      warnings_ = {
+      warnings_ = of_journal = {
           {Warning::Code::incomplete, "The node was killed, and its next start will add the last " +
                                           count_of(waiting, "reading") + "."}};
   }
@@ -77,7 +78,8 @@ Result<void> CompletenessCheck::ask(const series::ReadSet& question) {
                answer.error().reason != client::kNoAnswer && answer.error().code != Errc::timeout) {
       return {answer.error().code, "cannot wait for readings: " + answer.error().context};
     } else {
-      warnings_ = {{Warning::Code::incomplete, client::unanswered_note(answer.error())}};
+      warnings_ = of_journal;
+      warnings_.push_back({Warning::Code::incomplete, client::unanswered_note(answer.error())});
     }
     if (!waits()) return {};
     if (answer.ok() && answer->at("may_change_from_us").is_null() && !early) return {};

@@ -80,6 +80,12 @@ def test_a_killed_peer_delivers_what_it_has_appended(rig, dice, key, open_peer):
     rig.eventually(lambda: check_once(logged(neighbour), taken))
 
 
+@pytest.mark.isolated
+def test_a_query_of_a_killed_peer_says_that_readings_wait(rig, key):
+    log_until_killed(rig.folder / "peer", 0, 20, group=[key.read_text().strip()])
+    assert "next start will add the last" in rig.run("dunlin", "sql", "--data-dir", "peer", "SELECT * FROM samples").stderr
+
+
 @pytest.mark.parametrize("role", ["agent", "gateway"])
 def test_a_node_keeps_what_its_inputs_and_handles_have_confirmed(rig, broker, dice, role):
     port, broker_port = rig.free_port(), broker.rpartition(":")[2]
