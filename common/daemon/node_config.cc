@@ -508,8 +508,8 @@ NodeConfig read_node_config(config::Table& root, Role role) {
 
   config::Table storage = root.table("storage");
   // Only a limit that somebody has chosen is hard.
-  const std::uint64_t bytes_max = storage.size("max_bytes", options.size_limit());
-  if (storage.has("max_bytes")) options.bytes_max = bytes_max;
+  const std::uint64_t limit = storage.size("max_bytes", options.size_limit());
+  if (storage.has("max_bytes")) options.bytes_max = limit;
   if (options.size_limit() != 0 && options.size_limit() < 1024 * 1024)
     storage.add_error("max_bytes", "should be at least 1MiB, or 0");
   options.disk_free_min = storage.size(
