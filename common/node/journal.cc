@@ -8,6 +8,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/varint.h"
+#include "common/core/log/limits.h"
 #include "common/node/journal_records.h"
 #include "common/security/keys.h"
 

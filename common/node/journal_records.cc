@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "common/core/codec/varint.h"
+#include "common/core/log/limits.h"
 #include "common/storage/mapped_records.h"
 
 namespace dunlin::node::journal {
