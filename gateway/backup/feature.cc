@@ -226,7 +226,8 @@ class BackupSchedule {
         } else if (request != BackupRequest::prune) {
           done = date;
         }
-        most_free = fs::space(data_dir_, ignored).available;
+        // Another program may already have taken the room that the request has freed.
+        most_free = std::max<std::uint64_t>(free, fs::space(data_dir_, ignored).available);
       }
       std::unique_lock lock(mutex_);
       wake_.wait_for(lock, stop, std::chrono::seconds(unanswered > 0 ? 1 : 5),
