@@ -22,7 +22,7 @@ class RefusedReaders {
   void add(const std::string& agent, const std::string& user, UtcMicros now);
   // Forgets the programs with this User-Agent, because one of them has read with a token.
   void note_token(const std::string& agent);
-  // Describes each program of the last hour. Only one that keeps trying is a problem.
+  // Describes each program of the last hour.
   std::vector<Problem> problems(UtcMicros now) const;
 
  private:
