@@ -14,8 +14,8 @@ std::optional<uid_t> user_of_peer(int socket);
 // Returns the id of the group `dunlin`, or nothing if this machine lacks it.
 std::optional<gid_t> dunlin_group();
 
-// Returns whether the modes of a Unix socket and of its folders let a user connect. The user has
-// the groups that the user database lists. Follows links, and ignores ACLs. May block.
+// Returns whether the permissions of a Unix socket and its parent directories let `user` connect.
+// Takes the user's groups from the user database. Follows symlinks, and ignores ACLs. May block.
 bool may_connect(uid_t user, const std::string& socket);
 
 // Returns the name of a user of this machine, or the number if the user has no name.

@@ -85,8 +85,8 @@ struct Repeats::Kept {
   };
   std::uint64_t generation = 0;  // the row's; a local write that changes it outdates all of this
   UtcMicros deleted = 0;         // the latest delete; 0 while none has removed the row
-  // A row has skipped the generation of a delete, which may be as late as this. It is 0 once that
-  // delete is known.
+  // The latest possible time of a delete that a row's generation implies, but that has not arrived.
+  // 0 once it has arrived.
   UtcMicros unseen = 0;
   UtcMicros delete_again = 0;  // a delete that a repeat has undone, although it is the later one
   bool revived = false;        // this generation has a repeated insert
