@@ -53,9 +53,6 @@ if(CMAKE_SIZEOF_VOID_P EQUAL 4)
   target_compile_definitions(dunlin_options INTERFACE _FILE_OFFSET_BITS=64)
 endif()
 target_compile_options(dunlin_options INTERFACE -ffunction-sections -fdata-sections)
-# Padding, and a second part of each function for its rare paths, would add a twentieth to the code.
-target_compile_options(dunlin_options INTERFACE
-  "$<$<AND:$<CXX_COMPILER_ID:GNU>,$<CONFIG:Release>>:-fno-align-functions;-fno-align-jumps;-fno-reorder-blocks-and-partition>")
 target_link_options(dunlin_options INTERFACE -Wl,--gc-sections -Wl,--as-needed)
 # Unlike a RUNPATH, an RPATH also finds what a bundled library needs, as RE2 of Debian 13 needs Abseil.
 target_link_options(dunlin_options INTERFACE -Wl,--disable-new-dtags)
@@ -109,16 +106,11 @@ endfunction()
 dunlin_precompile(core ${CMAKE_CURRENT_LIST_DIR}/precompiled/core.h ${DUNLIN_CORE_FLAGS})
 dunlin_precompile(features ${CMAKE_CURRENT_LIST_DIR}/precompiled/features.h)
 
-# dunlin_library(NAME [CORE] [SOURCES ...] [COLD ...] [DEPS ...]) makes the static library dunlin::NAME.
+# dunlin_library(NAME [CORE] [SOURCES ...] [DEPS ...]) makes the static library dunlin::NAME.
 # Tests spend most of their time in the CORE libraries, so the preset `check` optimises these alone.
-# A release compiles the COLD sources for size, which keeps the agent small. So list there what an
-# agent links, unless it runs for each reading or row.
 function(dunlin_library name)
-  cmake_parse_arguments(arg "CORE" "" "SOURCES;COLD;DEPS;PRIVATE_DEPS" ${ARGN})
-  if(arg_COLD AND CMAKE_BUILD_TYPE STREQUAL "Release")
-    dunlin_compile_for_size(${name} arg_COLD)
-  endif()
-  add_library(dunlin_${name} STATIC ${arg_SOURCES} ${arg_COLD})
+  cmake_parse_arguments(arg "CORE" "" "SOURCES;DEPS;PRIVATE_DEPS" ${ARGN})
+  add_library(dunlin_${name} STATIC ${arg_SOURCES})
   if(arg_CORE)
     dunlin_use_precompiled(core dunlin_${name})
   else()
@@ -126,26 +118,6 @@ function(dunlin_library name)
   endif()
   add_library(dunlin::${name} ALIAS dunlin_${name})
   target_link_libraries(dunlin_${name} PUBLIC dunlin_options ${arg_DEPS} PRIVATE ${arg_PRIVATE_DEPS})
-endfunction()
-
-# dunlin_compile_for_size(NAME VARIABLE) replaces a list of sources with one that includes them all.
-# CMake would compile each source alone if it had options of its own.
-function(dunlin_compile_for_size name variable)
-  set(includes "")
-  foreach(source ${${variable}})
-    cmake_path(ABSOLUTE_PATH source)
-    string(APPEND includes "#include \"${source}\"\n")
-  endforeach()
-  set(joined ${CMAKE_CURRENT_BINARY_DIR}/${name}_cold.cc)
-  file(CONFIGURE OUTPUT ${joined} CONTENT "${includes}")
-  set(options -Os)
-  # The linker may take this file's copy of a template, such as std::string, for all other files. So
-  # that copy must call memcpy(), and not use the slow `rep movsb` that -Os prefers.
-  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
-    list(APPEND options -mstringop-strategy=libcall)
-  endif()
-  set_source_files_properties(${joined} PROPERTIES COMPILE_OPTIONS "${options}")
-  set(${variable} ${joined} PARENT_SCOPE)
 endfunction()
 
 # dunlin_drivers(KIND VARIABLE NAME...) sets VARIABLE to the sources in the folders NAME. It also

@@ -12,8 +12,6 @@ build_packages=(
   g++ cmake ninja-build ccache pkg-config dpkg-dev git ca-certificates esbuild john-data
   "${library_packages[@]}"
 )
-# gold makes the agent smaller. Debian 12 has it in binutils, and Debian 13 in a package of its own.
-[[ $(uname -m) != x86_64 || -e /usr/bin/ld.gold ]] || build_packages+=(binutils-gold)
 # Needed by the presets of ./quickstart and ./check in addition.
 quick_packages=(clang mold)
 # Needed to run a fleet on this machine.

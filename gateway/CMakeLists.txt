@@ -19,7 +19,7 @@ set(features
   table_grants
 )
 
-# Compaction makes rollups, and the preview of retention tries them. This is compiled for speed.
+# Compaction makes rollups, and the preview of retention tries them.
 dunlin_library(rollup_builder SOURCES rollup_builder.cc DEPS dunlin::series)
 
 dunlin_library(corrected_rules SOURCES corrected_rules.cc DEPS dunlin::fleet dunlin::rules)

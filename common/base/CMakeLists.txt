@@ -1,11 +1,9 @@
 dunlin_library(base CORE
   SOURCES
-    background_thread.cc bytes.cc file_descriptor.cc files.cc ids.cc node_clock.cc request_budget.cc
-    result.cc rows.cc sha256.cc stop_event.cc text.cc time_parser.cc time_text.cc time_zone.cc utf8.cc
-    wall_clock.cc
-  COLD
-    child_program.cc host_port.cc interfaces.cc local_user.cc networks.cc private_paths.cc problem.cc
-    units.cc
+    background_thread.cc bytes.cc child_program.cc file_descriptor.cc files.cc host_port.cc ids.cc
+    interfaces.cc local_user.cc networks.cc node_clock.cc private_paths.cc problem.cc request_budget.cc
+    result.cc rows.cc sha256.cc stop_event.cc text.cc time_parser.cc time_text.cc time_zone.cc units.cc
+    utf8.cc wall_clock.cc
   PRIVATE_DEPS dunlin_cctz OpenSSL::Crypto)
 # Compiled alone, because it must set _TIME_BITS before the first system header.
 set_source_files_properties(wall_clock.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)

@@ -1,5 +1,5 @@
 dunlin_library(client
-  COLD lateness.cc local_transport.cc node_client.cc remote_tables.cc transport.cc
+  SOURCES lateness.cc local_transport.cc node_client.cc remote_tables.cc transport.cc
   DEPS dunlin::shared_tables nlohmann_json::nlohmann_json)
 dunlin_library(remote_node
   SOURCES remote_node.cc

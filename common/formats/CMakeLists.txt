@@ -1,10 +1,7 @@
 dunlin_library(formats
   SOURCES
-    json_lines.cc json_reader.cc line_protocol.cc lines.cc number.cc text.cc
-    time_format.cc
-  COLD
-    csv_layout.cc csv_reader.cc field_spec.cc form.cc p1_telegram.cc parser.cc regex_format.cc
-    senml.cc
+    csv_layout.cc csv_reader.cc field_spec.cc form.cc json_lines.cc json_reader.cc line_protocol.cc
+    lines.cc number.cc p1_telegram.cc parser.cc regex_format.cc senml.cc text.cc time_format.cc
   DEPS dunlin::config
   PRIVATE_DEPS dunlin_re2 nlohmann_json::nlohmann_json)
 

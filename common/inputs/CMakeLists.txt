@@ -33,12 +33,12 @@ file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/common/inputs/presets.inc
   CONTENT "@presets@" @ONLY)
 
 dunlin_library(inputs
-  COLD
-    cleaned_input.cc database_gate.cc deadband.cc intake.cc mixed_fields.cc reading_filter.cc
-    recent_messages.cc registry.cc sampler.cc schedule.cc sensors.cc serial_port.cc silent_series.cc
-    field_map.cc name_pattern.cc presets.cc unit_conversion.cc waiter.cc
-    answers.cc attach.cc backlogs.cc chips.cc delivered_inputs.cc logins.cc machine.cc
-    reading_text.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
+  SOURCES
+    answers.cc attach.cc backlogs.cc chips.cc cleaned_input.cc database_gate.cc deadband.cc
+    delivered_inputs.cc field_map.cc intake.cc logins.cc machine.cc mixed_fields.cc name_pattern.cc
+    presets.cc reading_filter.cc reading_text.cc recent_messages.cc registry.cc sampler.cc schedule.cc
+    sensors.cc serial_port.cc settings_check.cc silent_series.cc steps.cc sysfs.cc trial.cc
+    unit_conversion.cc waiter.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
   PRIVATE_DEPS dunlin::http dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)
 # Each reading passes this part, also one from the HTTP API.

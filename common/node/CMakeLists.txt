@@ -1,10 +1,9 @@
 dunlin_library(node
   SOURCES
-    disk_queue.cc journal.cc journal_records.cc mailbox.cc new_rows.cc node.cc topics.cc
-  COLD
-    assessed_reader.cc broker_link.cc completeness.cc control_channel.cc disk.cc interest.cc
-    known_servers.cc link_problems.cc local_socket.cc log_database.cc missing_readings.cc muted.cc
-    process_clock.cc quotas.cc read_ahead.cc group/address.cc group/address_book.cc group/close_mark.cc
+    assessed_reader.cc broker_link.cc completeness.cc control_channel.cc disk.cc disk_queue.cc
+    interest.cc journal.cc journal_records.cc known_servers.cc link_problems.cc local_socket.cc
+    log_database.cc mailbox.cc missing_readings.cc muted.cc new_rows.cc node.cc process_clock.cc
+    quotas.cc read_ahead.cc topics.cc group/address.cc group/address_book.cc group/close_mark.cc
     group/discovery.cc group/frames.cc group/key.cc group/link.cc group/mesh.cc group/secure_socket.cc
   DEPS dunlin::replication dunlin::query dunlin::transport dunlin::security dunlin::telemetry
        Threads::Threads

@@ -7,17 +7,15 @@ include_directories(${PROJECT_BINARY_DIR}/generated)
 
 dunlin_library(query CORE
   SOURCES
-    ${aggregates} aggregate.cc aggregate_scan.cc buckets.cc window_state.cc sql/latest_table.cc
-    sql/samples_table.cc sql/series_functions.cc sql/series_table.cc
-  COLD
-    computed.cc field_kinds.cc inspect.cc query.cc request.cc warnings_json.cc sql/case_check.cc
-    sql/column_types.cc sql/constraints.cc sql/labels_table.cc sql/operands.cc sql/statement.cc
-    sql/table_function.cc sql/time_rewrite.cc
+    aggregate.cc aggregate_scan.cc buckets.cc computed.cc field_kinds.cc inspect.cc query.cc request.cc
+    warnings_json.cc window_state.cc sql/case_check.cc sql/column_types.cc sql/constraints.cc
+    sql/labels_table.cc sql/latest_table.cc sql/operands.cc sql/samples_table.cc sql/series_functions.cc
+    sql/series_table.cc sql/statement.cc sql/table_function.cc sql/time_rewrite.cc ${aggregates}
   DEPS dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
 # Only charts, exports and rules take a view for a stream, and name sensors.
 dunlin_library(query_views
-  COLD declared_names.cc views.cc
+  SOURCES declared_names.cc views.cc
   DEPS dunlin::query
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

@@ -1,5 +1,5 @@
 dunlin_library(security
-  COLD
+  SOURCES
     board.cc bundle.cc certificate.cc hpke.cc keys.cc openssl_keys.cc passphrase.cc private_file.cc
     server_list.cc token.cc
   DEPS dunlin::log

@@ -1,17 +1,16 @@
 dunlin_library(series CORE
   SOURCES
-    batch.cc catalog.cc cursor.cc datum.cc time_functions.cc corrections/corrector.cc
-    corrections/points.cc rollups/rolled_points.cc rollups/rollup_codec.cc rollups/totals.cc
-    scan/chunk_index.cc scan/head_index.cc scan/latest.cc scan/merger.cc scan/nearest.cc scan/newest.cc
-    scan/scan_cache.cc scan/segment_rows.cc scan/segment_scan.cc scan/series_set.cc scan/time_scan.cc
-  COLD
-    device_labels.cc metadata.cc corrections/correction.cc corrections/correction_sql.cc
-    corrections/correction_watch.cc corrections/replacements.cc corrections/resolver.cc
-    follow/follower.cc follow/rebuilt_entries.cc follow/tail.cc rollups/summary_head.cc
-    rollups/withheld.cc scan/archive_scan.cc warnings/read_set.cc warnings/repeats.cc
+    batch.cc catalog.cc cursor.cc datum.cc device_labels.cc metadata.cc time_functions.cc
+    corrections/correction.cc corrections/correction_sql.cc corrections/correction_watch.cc
+    corrections/corrector.cc corrections/points.cc corrections/replacements.cc corrections/resolver.cc
+    follow/follower.cc follow/rebuilt_entries.cc follow/tail.cc rollups/rolled_points.cc
+    rollups/rollup_codec.cc rollups/summary_head.cc rollups/totals.cc rollups/withheld.cc
+    scan/archive_scan.cc scan/chunk_index.cc scan/head_index.cc scan/latest.cc scan/merger.cc
+    scan/nearest.cc scan/newest.cc scan/scan_cache.cc scan/segment_rows.cc scan/segment_scan.cc
+    scan/series_set.cc scan/time_scan.cc warnings/read_set.cc warnings/repeats.cc
   DEPS dunlin::storage dunlin::telemetry
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
 dunlin_library(retention
-  COLD retention.cc
+  SOURCES retention.cc
   DEPS dunlin::storage)

@@ -1,12 +1,11 @@
 dunlin_library(storage CORE
   SOURCES
-    arrivals.cc compaction.cc compactor.cc history.cc history_records.cc log_store.cc mapped_records.cc
-    page_checksums.cc regexp.cc row_values.cc sqlite.cc
-  COLD
-    anchors.cc backup.cc branch.cc expired.cc file_version.cc forget.cc forks.cc heap_watch.cc load.cc
-    log_file.cc meta.cc open.cc page_file.cc presence.cc quarantine.cc remains.cc repair.cc rollbacks.cc
-    salvage.cc salvage_history.cc sandbox.cc schema.cc scrub.cc set_aside.cc slow_functions.cc
-    sources.cc sql_words.cc table_snapshots.cc unused_definitions.cc views.cc
+    anchors.cc arrivals.cc backup.cc branch.cc compaction.cc compactor.cc expired.cc file_version.cc
+    forget.cc forks.cc heap_watch.cc history.cc history_records.cc load.cc log_file.cc log_store.cc
+    mapped_records.cc meta.cc open.cc page_checksums.cc page_file.cc presence.cc quarantine.cc regexp.cc
+    remains.cc repair.cc rollbacks.cc row_values.cc salvage.cc salvage_history.cc sandbox.cc schema.cc
+    scrub.cc set_aside.cc slow_functions.cc sources.cc sql_words.cc sqlite.cc table_snapshots.cc
+    unused_definitions.cc views.cc
   DEPS dunlin::codec SQLite3::SQLite3
   PRIVATE_DEPS dunlin_re2)
 

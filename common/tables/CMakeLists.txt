@@ -1,9 +1,8 @@
 dunlin_library(table CORE
-  SOURCES change.cc change_applier.cc merge.cc value.cc
-  COLD
-    access.cc change_list.cc definition.cc describe.cc expression.cc guard.cc layout.cc
-    local_change.cc parse_definitions.cc recorder.cc repeats.cc schema.cc script.cc
-    snapshot_writer.cc sql_text.cc store.cc store_schema.cc tables.cc write.cc
+  SOURCES
+    access.cc change.cc change_applier.cc change_list.cc definition.cc describe.cc expression.cc
+    guard.cc layout.cc local_change.cc merge.cc parse_definitions.cc recorder.cc repeats.cc schema.cc
+    script.cc snapshot_writer.cc sql_text.cc store.cc store_schema.cc tables.cc value.cc write.cc
   DEPS dunlin::storage dunlin::codec dunlin::log
   PRIVATE_DEPS dunlin::query)
 # sqlite3.h declares the pre-update hook only on request.

@@ -1,4 +1,3 @@
-# Unlike the other features, this one touches every reading, so it is compiled for speed.
 dunlin_library(gateway_history
   SOURCES
     append.cc

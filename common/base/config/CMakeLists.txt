@@ -1,4 +1,4 @@
 dunlin_library(config
-  COLD definition.cc environment.cc nearest.cc outline.cc table.cc tree.cc
+  SOURCES definition.cc environment.cc nearest.cc outline.cc table.cc tree.cc
   DEPS dunlin::base
   PRIVATE_DEPS tomlplusplus::tomlplusplus)

@@ -1,5 +1,5 @@
 dunlin_library(update
-  COLD blobs.cc files.cc handover.cc release.cc transfer.cc
+  SOURCES blobs.cc files.cc handover.cc release.cc transfer.cc
   DEPS dunlin::codec dunlin::fleet dunlin::security)
 # A library of its own keeps the code for patches out of agents and gateways.
 dunlin_library(patch
