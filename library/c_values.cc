@@ -5,7 +5,7 @@
 #include <unordered_map>
 
 #include "common/base/wall_clock.h"
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/sql_words.h"
 
 namespace dunlin::library {
 

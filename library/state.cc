@@ -6,7 +6,7 @@
 #include <set>
 
 #include "common/base/telemetry/log.h"
-#include "common/storage/heap_watch.h"
+#include "common/storage/sandbox/heap_watch.h"
 #include "common/tables/service/event_thread.h"
 
 namespace dunlin {

@@ -16,12 +16,12 @@
 #include "common/http/message.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
-#include "common/storage/backup.h"
 #include "common/storage/file_version.h"
-#include "common/storage/history.h"
-#include "common/storage/log_file.h"
+#include "common/storage/history/history.h"
+#include "common/storage/logs/log_file.h"
+#include "common/storage/repair/backup.h"
 #include "common/storage/row_values.h"
-#include "common/storage/sandbox.h"
+#include "common/storage/sandbox/sandbox.h"
 #include "gateway/server/setup/backup.h"
 
 namespace dunlin::cli {

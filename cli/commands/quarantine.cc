@@ -8,8 +8,8 @@
 #include "common/base/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/output/format_table.h"
-#include "common/storage/quarantine.h"
-#include "common/storage/schema.h"
+#include "common/storage/logs/quarantine.h"
+#include "common/storage/logs/schema.h"
 
 namespace dunlin::cli {
 

@@ -15,9 +15,9 @@
 #include "common/api/tables/key_value_endpoints.h"
 #include "common/core/log/internal_stream.h"
 #include "common/query/output/format_table.h"
-#include "common/storage/gap_names.h"
-#include "common/storage/history.h"
-#include "common/storage/log_file.h"
+#include "common/storage/history/gap_names.h"
+#include "common/storage/history/history.h"
+#include "common/storage/logs/log_file.h"
 #include "common/tables/service/history.h"
 #include "common/tables/service/table_endpoints.h"
 

@@ -18,8 +18,8 @@ namespace dunlin {
 inline constexpr const char* kOverShare = "over_share";
 
 // Limits the memory, temporary disk and processor time of one request (docs/reference/http.md,
-// "Budgets and shares"). While a thread is in a Scope, the allocator (storage/metered_heap.cc) and
-// SQLite's temporary files charge the budget by themselves.
+// "Budgets and shares"). While a thread is in a Scope, the allocator
+// (storage/sandbox/metered_heap.cc) and SQLite's temporary files charge the budget by themselves.
 //
 // A C++ allocation never fails, because an exception could leave shared state half changed. The
 // request ends at its next check() instead. Scans, SQL, uploads and streamed answers call it

@@ -4,8 +4,8 @@
 
 #include "common/base/data_files.h"
 #include "common/node/group/close_mark.h"
-#include "common/storage/history.h"
-#include "common/storage/log_file.h"
+#include "common/storage/history/history.h"
+#include "common/storage/logs/log_file.h"
 
 namespace dunlin::node {
 

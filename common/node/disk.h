@@ -17,7 +17,7 @@
 #include "common/base/telemetry/rate_limit.h"
 #include "common/node/disk_queue.h"
 #include "common/node/node_view.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 
 namespace dunlin::node {
 

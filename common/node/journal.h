@@ -7,8 +7,8 @@
 #include <unordered_map>
 
 #include "common/core/replication/io.h"
-#include "common/storage/contents.h"
-#include "common/storage/mapped_records.h"
+#include "common/storage/logs/mapped_records.h"
+#include "common/storage/repair/contents.h"
 
 namespace dunlin::node {
 

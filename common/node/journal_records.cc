@@ -4,7 +4,7 @@
 
 #include "common/core/codec/varint.h"
 #include "common/core/log/limits.h"
-#include "common/storage/mapped_records.h"
+#include "common/storage/logs/mapped_records.h"
 
 namespace dunlin::node::journal {
 

@@ -38,8 +38,8 @@
 #include "common/security/board.h"
 #include "common/security/keys.h"
 #include "common/storage/file_version.h"
-#include "common/storage/forget.h"
-#include "common/storage/sources.h"
+#include "common/storage/logs/forget.h"
+#include "common/storage/logs/sources.h"
 
 namespace dunlin {
 

@@ -8,9 +8,9 @@
 #include "common/node/peer_state.h"
 #include "common/series/corrections/moved_entries.h"
 #include "common/series/corrections/replacements.h"
-#include "common/storage/anchors.h"
-#include "common/storage/history.h"
-#include "common/storage/log_file.h"
+#include "common/storage/history/history.h"
+#include "common/storage/logs/anchors.h"
+#include "common/storage/logs/log_file.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::node {

@@ -15,7 +15,7 @@
 #include "common/query/query.h"
 #include "common/series/rollups/rollup_codec.h"
 #include "common/series/scan/chunk_index.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 
 namespace dunlin::node {
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "common/core/replication/replica.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 
 namespace dunlin::node {
 

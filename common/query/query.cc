@@ -47,11 +47,11 @@
 #include "common/series/scan/scan_cache.h"
 #include "common/series/shared_for_file.h"
 #include "common/series/time_functions.h"
-#include "common/storage/heap_watch.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "common/storage/meta.h"
-#include "common/storage/sandbox.h"
-#include "common/storage/views.h"
+#include "common/storage/sandbox/heap_watch.h"
+#include "common/storage/sandbox/sandbox.h"
+#include "common/storage/sandbox/views.h"
 
 namespace dunlin::query {
 

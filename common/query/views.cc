@@ -8,7 +8,7 @@
 #include "common/query/computed.h"
 #include "common/series/metadata.h"
 #include "common/series/snapshot.h"
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/sql_words.h"
 
 namespace dunlin::query {
 

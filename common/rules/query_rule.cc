@@ -5,7 +5,7 @@
 #include "common/base/units.h"
 #include "common/base/utf8.h"
 #include "common/rules/condition.h"
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/sql_words.h"
 
 namespace dunlin::rules {
 

@@ -41,10 +41,10 @@
 #include "common/core/log/summary_stream.h"
 #include "common/series/corrections/corrector.h"
 #include "common/series/metadata.h"
-#include "common/storage/anchors.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
+#include "common/storage/history/unused_definitions.h"
+#include "common/storage/logs/anchors.h"
 #include "common/storage/row_values.h"
-#include "common/storage/unused_definitions.h"
 
 namespace dunlin::series {
 
@@ -934,7 +934,7 @@ class Catalog::Builder {
   // What we know of the node whose definitions are being read.
   struct Account {
     std::optional<NodeId> node = {};
-    // Compaction has given these marks (storage/unused_definitions.h).
+    // Compaction has given these marks (storage/history/unused_definitions.h).
     storage::DefinitionIds unused = {}, purged = {};
     // `with_unused` begins with all used definitions, so the others get only the room that is left.
     Usage used = {}, with_unused = {};

@@ -265,7 +265,7 @@ class Catalog {
   const std::set<NodeId>& over_quota() const { return data_->over_quota; }
   // Returns the places in logs() of those that have estimated times.
   const std::vector<std::size_t>& with_estimates() const { return data_->with_estimates; }
-  // Returns whether the database has the tables of history (storage/history.h).
+  // Returns whether the database has the tables of history (storage/history/history.h).
   bool has_history() const { return data_->has_history; }
   bool is_partial() const { return data_->partial; }
   const DeviceScope& scope() const { return data_->scope; }

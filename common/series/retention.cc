@@ -10,7 +10,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/core/log/summary_stream.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "common/storage/meta.h"
 
 namespace dunlin::series {

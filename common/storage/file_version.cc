@@ -3,7 +3,7 @@
 #include <filesystem>
 
 #include "common/base/data_files.h"
-#include "common/storage/page_file.h"
+#include "common/storage/repair/page_file.h"
 
 namespace dunlin::storage {
 

@@ -5,9 +5,9 @@
 
 #include "common/base/owned.h"
 #include "common/base/private_paths.h"
-#include "common/storage/heap_watch.h"
 #include "common/storage/page_checksums.h"
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/heap_watch.h"
+#include "common/storage/sandbox/sql_words.h"
 
 namespace dunlin::storage {
 

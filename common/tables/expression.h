@@ -3,7 +3,7 @@
 #include <map>
 
 #include "common/base/time.h"
-#include "common/storage/sandbox.h"
+#include "common/storage/sandbox/sandbox.h"
 #include "common/tables/definition.h"
 
 namespace dunlin::tables {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "common/base/time.h"
-#include "common/storage/sandbox.h"
+#include "common/storage/sandbox/sandbox.h"
 #include "common/tables/recorder.h"
 #include "dunlin/result.h"
 

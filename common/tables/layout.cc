@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
-#include "common/storage/views.h"
+#include "common/storage/sandbox/views.h"
 
 namespace dunlin::tables {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
-#include "common/storage/sandbox.h"
+#include "common/storage/sandbox/sandbox.h"
 #include "common/tables/operator_mark.h"
 
 // To parse a schema statement, we run it in an empty in-memory database and inspect the result with

@@ -5,7 +5,7 @@
 #include <tuple>
 
 #include "common/storage/row_values.h"
-#include "common/storage/sandbox.h"
+#include "common/storage/sandbox/sandbox.h"
 #include "common/tables/fleet_schema.h"
 #include "common/tables/operator_mark.h"
 

@@ -4,7 +4,7 @@
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/core/log/limits.h"
-#include "common/storage/heap_watch.h"
+#include "common/storage/sandbox/heap_watch.h"
 #include "common/tables/change_applier.h"
 #include "common/tables/layout.h"
 #include "common/tables/operator_mark.h"

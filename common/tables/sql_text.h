@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/sql_words.h"
 #include "common/storage/sqlite.h"
 
 // Functions that look at the text of SQL statements.

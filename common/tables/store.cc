@@ -6,8 +6,8 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/storage/file_version.h"
 #include "common/storage/row_values.h"
-#include "common/storage/sandbox.h"
-#include "common/storage/views.h"
+#include "common/storage/sandbox/sandbox.h"
+#include "common/storage/sandbox/views.h"
 #include "common/tables/operator_mark.h"
 
 namespace dunlin::tables {

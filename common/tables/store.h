@@ -4,7 +4,7 @@
 #include <map>
 #include <memory>
 
-#include "common/storage/rollbacks.h"
+#include "common/storage/logs/rollbacks.h"
 #include "common/tables/access.h"
 #include "common/tables/change_list.h"
 #include "common/tables/schema.h"

@@ -2,8 +2,8 @@
 
 #include "common/base/random.h"
 #include "common/core/log/limits.h"
-#include "common/storage/sandbox.h"
-#include "common/storage/set_aside.h"
+#include "common/storage/repair/set_aside.h"
+#include "common/storage/sandbox/sandbox.h"
 #include "common/tables/change_applier.h"
 #include "common/tables/describe.h"
 #include "common/tables/fleet_schema.h"

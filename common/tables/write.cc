@@ -2,7 +2,7 @@
 
 #include "common/base/text.h"
 #include "common/base/utf8.h"
-#include "common/storage/heap_watch.h"
+#include "common/storage/sandbox/heap_watch.h"
 #include "common/tables/layout.h"
 #include "common/tables/local_change.h"
 #include "common/tables/tables.h"

@@ -8,7 +8,7 @@
 #include "common/query/aggregate.h"
 #include "common/query/inspect.h"
 #include "common/query/views.h"
-#include "common/storage/quarantine.h"
+#include "common/storage/logs/quarantine.h"
 #include "gateway/console/device_list.h"
 #include "gateway/console/event_stream.h"
 #include "gateway/console/files.h"

@@ -21,7 +21,7 @@
 #include "common/series/rollups/summary_head.h"
 #include "common/series/rollups/withheld.h"
 #include "common/series/scan/segment_scan.h"
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/sql_words.h"
 
 namespace dunlin::corrections {
 

@@ -7,8 +7,8 @@
 #include "common/core/codec/checksum.h"
 #include "common/core/log/stream_quota.h"
 #include "common/series/warnings/repeats.h"
+#include "common/storage/history/unused_definitions.h"
 #include "common/storage/row_values.h"
-#include "common/storage/unused_definitions.h"
 #include "gateway/history/definitions.h"
 #include "gateway/history/scrubber.h"
 

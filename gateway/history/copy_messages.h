@@ -4,7 +4,7 @@
 
 #include "common/core/log/signer.h"
 #include "common/security/certificate.h"
-#include "common/storage/history_records.h"
+#include "common/storage/history/history_records.h"
 
 // The messages by which gateways copy history (docs/reference/wire_format.md, "History").
 namespace dunlin::gateway::history {

@@ -2,7 +2,7 @@
 
 #include "common/core/log/stream_quota.h"
 #include "common/series/scan/chunk_index.h"
-#include "common/storage/unused_definitions.h"
+#include "common/storage/history/unused_definitions.h"
 
 namespace dunlin::gateway::history {
 

@@ -14,7 +14,7 @@
 #include "common/node/node.h"
 #include "common/series/scan/head_index.h"
 #include "common/series/shared_for_file.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "gateway/history/compactor.h"
 #include "gateway/history/peer_link.h"
 #include "gateway/history/scrubber.h"

@@ -2,7 +2,7 @@
 
 #include "common/base/telemetry/log.h"
 #include "common/core/codec/wrapping.h"
-#include "common/storage/rollbacks.h"
+#include "common/storage/logs/rollbacks.h"
 #include "gateway/history/scrubber.h"
 
 namespace dunlin::gateway::history {

@@ -5,7 +5,7 @@
 
 #include "common/series/corrections/rewrite.h"
 #include "common/series/retention.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 
 namespace dunlin::gateway::history {
 

@@ -5,7 +5,7 @@
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
-#include "common/storage/repair.h"
+#include "common/storage/repair/repair.h"
 
 namespace dunlin::gateway::history {
 

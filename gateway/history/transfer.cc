@@ -18,8 +18,8 @@
 //   - The peer's records lack the author's signature. So we check each against its description,
 //     and add the peer to its senders. A revocation of the peer can then find the record.
 #include "common/series/rollups/rolled_points.h"
+#include "common/storage/history/unused_definitions.h"
 #include "common/storage/row_values.h"
-#include "common/storage/unused_definitions.h"
 #include "gateway/history/copy.h"
 
 namespace dunlin::gateway::history {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/storage/regexp.h"
+#include "common/storage/sandbox/regexp.h"
 
 namespace dunlin::influxql {
 

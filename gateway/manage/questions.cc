@@ -5,7 +5,7 @@
 #include "common/node/node.h"
 #include "common/node/topics.h"
 #include "common/security/bundle.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 
 namespace dunlin::gateway {
 

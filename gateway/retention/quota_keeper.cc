@@ -9,7 +9,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/node/disk.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "common/storage/meta.h"
 
 namespace dunlin::gateway::retention {

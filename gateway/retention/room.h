@@ -3,7 +3,7 @@
 #include <deque>
 
 #include "common/base/problem.h"
-#include "common/storage/history_records.h"
+#include "common/storage/history/history_records.h"
 
 namespace dunlin::gateway::retention {
 

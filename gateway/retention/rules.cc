@@ -5,7 +5,7 @@
 #include "common/base/problem_table.h"
 #include "common/base/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 
 namespace dunlin::gateway::retention {
 

@@ -6,7 +6,7 @@
 #include "common/core/log/tags.h"
 #include "common/series/catalog.h"
 #include "common/series/corrections/resolver.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
 #include "common/storage/row_values.h"
 #include "gateway/rollup_builder.h"
 

@@ -5,8 +5,8 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/storage/file_version.h"
 #include "common/storage/meta.h"
+#include "common/storage/repair/set_aside.h"
 #include "common/storage/row_values.h"
-#include "common/storage/set_aside.h"
 
 namespace dunlin::gateway {
 

@@ -6,8 +6,8 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/points.h"
 #include "common/series/corrections/corrector.h"
-#include "common/storage/anchors.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
+#include "common/storage/logs/anchors.h"
 #include "common/storage/row_values.h"
 #include "gateway/sinks/progress.h"
 

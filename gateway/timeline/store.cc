@@ -5,7 +5,7 @@
 
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/storage/set_aside.h"
+#include "common/storage/repair/set_aside.h"
 
 namespace dunlin::gateway {
 

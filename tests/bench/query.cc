@@ -12,7 +12,7 @@
 #include "common/node/log_database.h"
 #include "common/query/query.h"
 #include "common/security/keys.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 #include "tests/support/compaction.h"
 #include "tests/support/process.h"
 #include "tests/support/segment_maker.h"

@@ -15,7 +15,7 @@
 #include "common/node/log_database.h"
 #include "common/node/node.h"
 #include "common/query/query.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 #include "common/tables/service/table_service.h"
 #include "tests/bench/byte_counter.h"
 #include "tests/bench/fleet.h"

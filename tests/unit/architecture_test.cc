@@ -212,7 +212,8 @@ TEST(House, NoCodeDecidesByTheTextOfAnError) {
     for (std::size_t i = 0; i < source.lines.size(); ++i) {
       const std::string& line = source.lines[i];
       // This line only keeps a message from naming its file twice.
-      if (source.path == "common/storage/open.cc" && line.find("find(options.path)") != line.npos)
+      if (source.path == "common/storage/logs/open.cc" &&
+          line.find("find(options.path)") != line.npos)
         continue;
       if (line.find("context") == line.npos && line.find("message()") == line.npos) continue;
       EXPECT_FALSE(std::regex_search(line, inspects))

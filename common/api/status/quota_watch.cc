@@ -7,7 +7,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/series/corrections/corrector.h"
-#include "common/storage/views.h"
+#include "common/storage/sandbox/views.h"
 
 namespace dunlin::api {
 

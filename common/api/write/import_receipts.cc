@@ -5,7 +5,7 @@
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
 #include "common/series/corrections/correction.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
 #include "common/storage/meta.h"
 
 namespace dunlin::api {

@@ -7,7 +7,7 @@
 
 // Every node that stores a log keeps the log's stream definitions in memory, in all their versions.
 // These quotas bound that memory for each origin, in the bytes of definition_cost(). On a gateway,
-// definitions that no stored reading uses do not count (storage/unused_definitions.h).
+// definitions that no stored reading uses do not count (storage/history/unused_definitions.h).
 namespace dunlin {
 
 // The most tags and fields that a writer may give a stream. That leaves some columns to others.

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/inputs/input.h"
-#include "common/storage/mapped_records.h"
+#include "common/storage/logs/mapped_records.h"
 
 namespace dunlin::inputs {
 

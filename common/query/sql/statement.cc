@@ -5,7 +5,7 @@
 
 #include "common/base/text.h"
 #include "common/series/selector.h"
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/sql_words.h"
 
 namespace dunlin::query {
 

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/sql_words.h"
 
 namespace dunlin::query {
 

@@ -7,7 +7,7 @@
 
 #include "common/base/text.h"
 #include "common/series/time_functions.h"
-#include "common/storage/sql_words.h"
+#include "common/storage/sandbox/sql_words.h"
 
 namespace dunlin::series {
 

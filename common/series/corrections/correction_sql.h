@@ -6,7 +6,7 @@
 
 #include "common/series/corrections/correction.h"
 #include "common/series/rollups/totals.h"
-#include "common/storage/sandbox.h"
+#include "common/storage/sandbox/sandbox.h"
 
 namespace dunlin::series {
 

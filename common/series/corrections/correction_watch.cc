@@ -11,8 +11,8 @@
 #include "common/core/codec/table_ops.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/follow/follower.h"
-#include "common/storage/history.h"
-#include "common/storage/log_file.h"
+#include "common/storage/history/history.h"
+#include "common/storage/logs/log_file.h"
 #include "common/storage/meta.h"
 
 namespace dunlin::series {

@@ -17,7 +17,7 @@
 #include "common/series/rollups/summary_head.h"
 #include "common/series/warnings/long_integers.h"
 #include "common/series/warnings/read_set.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::series {

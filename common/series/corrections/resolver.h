@@ -2,7 +2,7 @@
 
 #include "common/series/corrections/points.h"
 #include "common/series/snapshot.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
 
 namespace dunlin::series {
 

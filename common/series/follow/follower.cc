@@ -10,7 +10,7 @@
 #include "common/series/catalog.h"
 #include "common/series/follow/rebuilt_entries.h"
 #include "common/series/shared_for_file.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 

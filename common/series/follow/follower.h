@@ -10,7 +10,7 @@
 #include "common/core/log/entry.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/corrections/replacements.h"
-#include "common/storage/rollbacks.h"
+#include "common/storage/logs/rollbacks.h"
 
 namespace dunlin::series {
 

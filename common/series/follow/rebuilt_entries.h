@@ -2,7 +2,7 @@
 
 #include "common/series/follow/follower.h"
 #include "common/series/scan/segment_rows.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
 
 // Reads a gateway's history by entry, for Follower (docs/internals/history.md, "Sinks"). Call the
 // functions within a read transaction. Errors are those of storage::History.

@@ -9,7 +9,7 @@
 #include "common/core/log/summary_stream.h"
 #include "common/series/corrections/corrector.h"
 #include "common/series/warnings/long_integers.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
 
 namespace dunlin::series {
 

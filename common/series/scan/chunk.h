@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/series/catalog.h"
-#include "common/storage/history_records.h"
+#include "common/storage/history/history_records.h"
 
 // The series and chunks of a gateway's history, as one catalog sees them.
 namespace dunlin::series {

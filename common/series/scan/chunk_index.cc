@@ -5,7 +5,7 @@
 
 #include "common/core/log/points.h"
 #include "common/series/scan/scan_cache.h"
-#include "common/storage/expired.h"
+#include "common/storage/logs/expired.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::series {

@@ -5,7 +5,7 @@
 #include "common/core/codec/column_reader.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/segment_codec.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 

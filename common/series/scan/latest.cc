@@ -4,7 +4,7 @@
 #include "common/core/log/summary_stream.h"
 #include "common/series/rollups/withheld.h"
 #include "common/series/scan/newest.h"
-#include "common/storage/expired.h"
+#include "common/storage/logs/expired.h"
 
 namespace dunlin::series {
 

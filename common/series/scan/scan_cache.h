@@ -5,7 +5,7 @@
 
 #include "common/series/scan/head_index.h"
 #include "common/series/scan/segment_rows.h"
-#include "common/storage/history.h"
+#include "common/storage/history/history.h"
 
 namespace dunlin::series {
 

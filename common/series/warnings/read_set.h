@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/storage/history_records.h"
+#include "common/storage/history/history_records.h"
 #include "dunlin/sql.h"
 
 namespace dunlin::series {

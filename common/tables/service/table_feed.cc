@@ -6,9 +6,9 @@
 #include "common/query/query.h"
 #include "common/series/catalog.h"
 #include "common/series/time_functions.h"
-#include "common/storage/heap_watch.h"
-#include "common/storage/log_file.h"
-#include "common/storage/set_aside.h"
+#include "common/storage/logs/log_file.h"
+#include "common/storage/repair/set_aside.h"
+#include "common/storage/sandbox/heap_watch.h"
 #include "common/tables/layout.h"
 
 namespace dunlin::tables {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/security/keys.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 
 namespace dunlin::server {
 

@@ -9,7 +9,7 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/limits.h"
 #include "common/http/json_text.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::server {

@@ -10,8 +10,8 @@
 
 #include "common/base/files.h"
 #include "common/security/private_file.h"
-#include "common/storage/backup.h"
 #include "common/storage/page_checksums.h"
+#include "common/storage/repair/backup.h"
 #include "gateway/server/authority/fleet_folder.h"
 
 namespace dunlin::server {

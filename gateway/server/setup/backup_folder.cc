@@ -10,7 +10,7 @@
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
 #include "common/daemon/backup_request.h"
-#include "common/storage/backup.h"
+#include "common/storage/repair/backup.h"
 
 namespace dunlin::server {
 

@@ -3,7 +3,7 @@
 #include <benchmark/benchmark.h>
 
 #include "common/core/replication/replica.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 #include "tests/bench/micro/series.h"
 #include "tests/support/temp_dir.h"
 

@@ -3,7 +3,7 @@
 #include <any>
 #include <memory>
 
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 #include "tests/simulation/disk/sim_disk.h"
 
 namespace dunlin::simulation {

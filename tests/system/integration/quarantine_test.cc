@@ -5,7 +5,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "common/storage/quarantine.h"
+#include "common/storage/logs/quarantine.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 

@@ -10,7 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/security/keys.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/http_client.h"

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/query/query.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "tests/support/fake_node.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 

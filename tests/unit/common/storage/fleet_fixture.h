@@ -12,7 +12,7 @@
 #include "common/core/log/chain.h"
 #include "common/core/log/stream_quota.h"
 #include "common/security/keys.h"
-#include "common/storage/log_store.h"
+#include "common/storage/logs/log_store.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::storage::fleet {

@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "common/storage/page_file.h"
+#include "common/storage/repair/page_file.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::storage {

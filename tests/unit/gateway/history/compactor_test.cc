@@ -8,7 +8,7 @@
 #include "common/query/query.h"
 #include "common/series/rollups/rollup_codec.h"
 #include "common/series/warnings/read_set.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "tests/support/compaction.h"
 #include "tests/support/generators.h"
 #include "tests/support/warnings.h"

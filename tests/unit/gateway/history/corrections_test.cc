@@ -7,7 +7,7 @@
 #include "common/base/random.h"
 #include "common/core/replication/envelope.h"
 #include "common/series/follow/tail.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "gateway/corrections/correction_request.h"
 #include "tests/support/compaction.h"
 #include "tests/support/warnings.h"

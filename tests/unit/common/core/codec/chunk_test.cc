@@ -5,7 +5,7 @@
 #include <numeric>
 
 #include "common/core/codec/checksum.h"
-#include "common/storage/history_records.h"
+#include "common/storage/history/history_records.h"
 #include "tests/support/vectors/golden.h"
 #include "tests/support/vectors/samples.h"
 

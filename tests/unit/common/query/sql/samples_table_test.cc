@@ -9,7 +9,7 @@
 #include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/series/catalog.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "gateway/corrections/correction_request.h"
 #include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"

@@ -3,7 +3,7 @@
 #include "common/base/random.h"
 #include "common/query/query.h"
 #include "common/series/shared_for_file.h"
-#include "common/storage/log_file.h"
+#include "common/storage/logs/log_file.h"
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 

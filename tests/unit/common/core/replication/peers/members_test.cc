@@ -2,7 +2,7 @@
 #include "common/core/replication/peers/members.h"
 
 #include "common/security/certificate.h"
-#include "common/storage/salvage.h"
+#include "common/storage/repair/salvage.h"
 #include "tests/simulation/keys.h"
 #include "tests/unit/common/core/replication/replica_fixture.h"
 
