@@ -49,7 +49,7 @@ endif()
 if(CMAKE_SIZEOF_VOID_P EQUAL 4)
   # Supports files above 2 GiB and inodes above 2^32. Do not set _TIME_BITS=64 as well: classes of
   # cpp-httplib hold a time_t, which has 32 bits in the library of Debian 12. We read the clock in
-  # common/base/wall_clock.cc, which sets it for itself.
+  # common/base/time/wall_clock.cc, which sets it for itself.
   target_compile_definitions(dunlin_options INTERFACE _FILE_OFFSET_BITS=64)
 endif()
 target_compile_options(dunlin_options INTERFACE -ffunction-sections -fdata-sections)

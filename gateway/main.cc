@@ -7,8 +7,8 @@
 
 #include "common/api/http_api.h"
 #include "common/base/data_files.h"
-#include "common/base/host_port.h"
-#include "common/base/wall_clock.h"
+#include "common/base/net/host_port.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/program.h"
 #include "common/feature/server_copies.h"
 #include "common/inputs/attach.h"

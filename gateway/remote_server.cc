@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "common/base/child_program.h"
 #include "common/base/config/tree.h"
-#include "common/base/files.h"
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
 #include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 #include "gateway/curl_list.h"

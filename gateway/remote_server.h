@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/base/config/table.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 
 namespace dunlin::gateway {
 

@@ -6,8 +6,8 @@
 #include <map>
 #include <mutex>
 
-#include "common/base/problem.h"
-#include "common/base/text.h"
+#include "common/base/problems/problem.h"
+#include "common/base/text/text.h"
 #include "common/base/version.h"
 #include "library/c_values.h"
 

@@ -10,7 +10,7 @@
 #include <set>
 
 #include "common/base/data_files.h"
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/client/local_transport.h"
 #include "common/http/message.h"
 #include "common/tables/service/sql_json.h"

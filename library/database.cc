@@ -4,9 +4,9 @@
 #include <cmath>
 #include <filesystem>
 
-#include "common/base/files.h"
-#include "common/base/json.h"
-#include "common/base/utf8.h"
+#include "common/base/os/files.h"
+#include "common/base/text/json.h"
+#include "common/base/text/utf8.h"
 #include "common/http/json_text.h"
 #include "common/node/log_database.h"
 #include "common/tables/service/sql_json.h"

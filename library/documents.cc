@@ -2,7 +2,7 @@
 //
 // A further row with the member '' says that the document exists. An edit never writes that row, so
 // a removal on another node wins, even over an edit that adds a member.
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/query/output/format_table.h"
 #include "library/state.h"
 

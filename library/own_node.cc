@@ -8,7 +8,7 @@
 #include "common/api/http_api.h"
 #include "common/api/write/posted_columns.h"
 #include "common/base/data_files.h"
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/node/assessed_reader.h"
 #include "common/node/local_socket.h"
 #include "common/node/node.h"

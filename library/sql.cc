@@ -2,7 +2,7 @@
 #include <cmath>
 #include <span>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/http/message.h"
 #include "common/query/output/format_table.h"
 #include "common/query/sql/statement.h"

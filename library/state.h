@@ -11,7 +11,7 @@
 #include <shared_mutex>
 #include <thread>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "dunlin/database.h"
 #include "library/backend.h"
 

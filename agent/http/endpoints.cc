@@ -6,7 +6,7 @@
 #include "agent/http/influx_writers.h"
 #include "common/api/read/queries.h"
 #include "common/base/data_files.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/query/sql/statement.h"
 #include "common/security/bundle.h"
 #include "common/series/snapshot.h"

@@ -4,9 +4,9 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/auth/tokens.h"
-#include "common/base/files.h"
-#include "common/base/json.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/json.h"
 
 namespace dunlin::agent {
 

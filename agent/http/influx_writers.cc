@@ -4,7 +4,7 @@
 #include <set>
 
 #include "common/api/write/influx_buckets.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/log/points.h"
 #include "common/series/cursor.h"
 

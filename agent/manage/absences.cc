@@ -8,10 +8,10 @@
 #include <atomic>
 #include <cstring>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::agent {
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "agent/manage/device.h"
-#include "common/base/token_bucket.h"
+#include "common/base/time/token_bucket.h"
 
 namespace dunlin::agent {
 

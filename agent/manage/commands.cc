@@ -5,10 +5,10 @@
 
 #include "agent/manage/diagnosis.h"
 #include "agent/manage/link_orders.h"
-#include "common/base/child_program.h"
-#include "common/base/files.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/service_manager.h"
 #include "common/fleet/plan.h"
 #include "common/security/private_file.h"

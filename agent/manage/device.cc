@@ -5,11 +5,11 @@
 #include <set>
 
 #include "common/base/config/nearest.h"
-#include "common/base/files.h"
-#include "common/base/interfaces.h"
+#include "common/base/net/interfaces.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/topics.h"
 #include "common/security/private_file.h"
 

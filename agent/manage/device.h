@@ -4,7 +4,7 @@
 #include <map>
 
 #include "agent/agent_config.h"
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/fleet/question.h"
 #include "common/fleet/report.h"
 #include "common/inputs/sampler.h"

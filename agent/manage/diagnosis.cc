@@ -1,9 +1,9 @@
 #include "agent/manage/diagnosis.h"
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/time/wall_clock.h"
 #include "common/base/version.h"
-#include "common/base/wall_clock.h"
 
 namespace dunlin::agent {
 

@@ -1,6 +1,6 @@
 #include "agent/manage/link_orders.h"
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::agent {
 

@@ -2,9 +2,9 @@
 
 #include <sys/eventfd.h>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/problems.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"

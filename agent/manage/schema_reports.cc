@@ -1,6 +1,6 @@
 #include "agent/manage/schema_reports.h"
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::agent {
 

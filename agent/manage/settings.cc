@@ -1,8 +1,8 @@
 #include "agent/manage/settings.h"
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/problems.h"
 #include "common/fleet/update/files.h"

@@ -7,9 +7,9 @@
 #include <filesystem>
 
 #include "agent/manage/link_orders.h"
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/service_manager.h"
 
 namespace dunlin::agent {

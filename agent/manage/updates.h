@@ -3,7 +3,7 @@
 #include <mutex>
 
 #include "agent/manage/device.h"
-#include "common/base/child_program.h"
+#include "common/base/os/child_program.h"
 #include "common/fleet/rollout.h"
 #include "common/fleet/update/handover.h"
 #include "common/fleet/update/transfer.h"

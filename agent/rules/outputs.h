@@ -3,7 +3,7 @@
 #include <set>
 
 #include "agent/agent_config.h"
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 
 namespace dunlin::agent {
 

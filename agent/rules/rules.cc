@@ -2,9 +2,9 @@
 
 #include <cmath>
 
-#include "common/base/dated_ahead.h"
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/time/dated_ahead.h"
 #include "common/fleet/alert_report.h"
 #include "common/fleet/problems.h"
 #include "common/rules/catch_up.h"

@@ -7,7 +7,7 @@
 
 #include <filesystem>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/security/bundle.h"
 
 namespace dunlin::updater {

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "agent/updater/slots.h"
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 
 namespace dunlin::updater {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/security/bundle.h"
 
 namespace dunlin::updater {

@@ -14,10 +14,10 @@
 #include "agent/updater/image_slots.h"
 #include "agent/updater/installer.h"
 #include "agent/updater/package_slots.h"
-#include "common/base/child_program.h"
-#include "common/base/files.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 #include "common/base/version.h"
-#include "common/base/wall_clock.h"
 #include "common/daemon/node_config.h"
 #include "common/daemon/service_manager.h"
 

@@ -8,8 +8,8 @@
 #include <filesystem>
 #include <map>
 
-#include "common/base/child_program.h"
-#include "common/base/files.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::updater {
 

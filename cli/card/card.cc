@@ -11,9 +11,9 @@
 #include <set>
 
 #include "cli/card/card_file.h"
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
-#include "common/base/text.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
 #include "common/security/passphrase.h"
 
 namespace dunlin::card {

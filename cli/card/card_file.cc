@@ -7,8 +7,8 @@
 #include <sstream>
 
 #include "common/base/config/tree.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/security/token.h"
 #include "gateway/server/authority/join_tokens.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "cli/card/card_file.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/fleet/input_states.h"
 
 namespace dunlin::card {

@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "cli/card/card.h"
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::card {
 

@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/http/message.h"
 
 namespace dunlin::cli {

@@ -1,7 +1,7 @@
 #include "cli/client/log_ends.h"
 
 #include "cli/client/client.h"
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 
 namespace dunlin::cli {
 

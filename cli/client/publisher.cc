@@ -1,7 +1,7 @@
 #include "cli/client/publisher.h"
 
-#include "common/base/json.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/update/patch.h"
 #include "common/security/private_file.h"
 #include "gateway/server/authority/fleet_folder.h"

@@ -3,10 +3,10 @@
 #include <set>
 
 #include "common/base/data_files.h"
-#include "common/base/json.h"
-#include "common/base/time_parser.h"
-#include "common/base/units.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/units.h"
+#include "common/base/time/time_parser.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/query/export/export.h"
 #include "common/query/warnings_json.h"

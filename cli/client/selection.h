@@ -1,8 +1,8 @@
 #pragma once
 
 #include "cli/client/client.h"
-#include "common/base/time.h"
-#include "common/base/time_zone.h"
+#include "common/base/time/time.h"
+#include "common/base/time/time_zone.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::cli {

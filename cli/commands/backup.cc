@@ -10,8 +10,8 @@
 
 #include "cli/commands/node_command.h"
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/text.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/http/message.h"
 #include "common/node/local_socket.h"

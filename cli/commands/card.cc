@@ -13,8 +13,8 @@
 #include "cli/card/card.h"
 #include "cli/card/card_status.h"
 #include "common/base/check.h"
-#include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::cli {
 

@@ -4,9 +4,9 @@
 
 #include "cli/commands/card.h"
 #include "cli/commands/help.h"
-#include "common/base/files.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 #include "common/base/version.h"
-#include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
 #include "gateway/server/setup/backup.h"
 

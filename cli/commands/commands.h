@@ -6,7 +6,7 @@
 
 #include "cli/client/target.h"
 #include "cli/commands/terminal.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 namespace dunlin::cli {

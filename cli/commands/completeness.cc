@@ -6,9 +6,9 @@
 #include <thread>
 
 #include "common/base/data_files.h"
-#include "common/base/text.h"
-#include "common/base/units.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/journal_records.h"
 #include "common/node/local_socket.h"
 #include "common/query/output/format_table.h"

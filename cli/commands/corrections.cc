@@ -8,7 +8,7 @@
 #include "cli/client/selection.h"
 #include "cli/commands/completeness.h"
 #include "cli/commands/scope.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/interval_set.h"

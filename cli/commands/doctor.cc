@@ -8,8 +8,8 @@
 
 #include "agent/agent_config.h"
 #include "cli/commands/node_command.h"
-#include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/node_config.h"
 #include "common/daemon/print_sql.h"
 #include "common/node/transport/mqtt/proxy.h"

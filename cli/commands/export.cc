@@ -6,10 +6,10 @@
 
 #include "cli/client/selection.h"
 #include "cli/commands/completeness.h"
-#include "common/base/files.h"
-#include "common/base/text.h"
-#include "common/base/time_parser.h"
-#include "common/base/time_zone.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
+#include "common/base/time/time_parser.h"
+#include "common/base/time/time_zone.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/output/export_format.h"
 

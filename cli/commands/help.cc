@@ -7,8 +7,8 @@
 #include "cli/client/target.h"
 #include "cli/commands/commands.h"
 #include "common/base/config/nearest.h"
-#include "common/base/files.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/version.h"
 
 namespace dunlin::cli {
@@ -374,7 +374,7 @@ std::string reference_page(const CLI::App& app) {
 std::string problems_page() {
   std::string page = R"(# Problems
 
-<!-- Generated from common/base/problem_table.h by `dunlin __reference problems`. Do not edit. -->
+<!-- Generated from common/base/problems/problem_table.h by `dunlin __reference problems`. Do not edit. -->
 
 A problem is something that you should act on now. `dunlin status`, the console and
 [`/v1/status`](http.md#status) list it with its cause, until that ends. Causes with the same remedy

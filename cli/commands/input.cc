@@ -4,9 +4,9 @@
 #include "cli/commands/scope.h"
 #include "cli/commands/terminal.h"
 #include "common/base/config/definition.h"
-#include "common/base/files.h"
-#include "common/base/units.h"
-#include "common/base/utf8.h"
+#include "common/base/os/files.h"
+#include "common/base/text/units.h"
+#include "common/base/text/utf8.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::cli {

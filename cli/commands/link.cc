@@ -3,9 +3,9 @@
 
 #include "cli/client/selection.h"
 #include "cli/commands/scope.h"
-#include "common/base/text.h"
-#include "common/base/units.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/fleet/link_commands.h"
 

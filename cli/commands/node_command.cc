@@ -5,9 +5,9 @@
 #include <cerrno>
 #include <cstdio>
 
-#include "common/base/files.h"
-#include "common/base/text.h"
-#include "common/base/units.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
 #include "common/node/process_clock.h"
 #include "common/storage/file_version.h"
 

@@ -5,7 +5,7 @@
 
 #include "cli/commands/node_command.h"
 #include "common/base/data_files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/output/format_table.h"
 #include "common/storage/logs/quarantine.h"

@@ -7,8 +7,8 @@
 #include "cli/client/selection.h"
 #include "cli/commands/node_command.h"
 #include "common/base/data_files.h"
-#include "common/base/json.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/inspect.h"
 

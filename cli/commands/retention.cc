@@ -2,7 +2,7 @@
 #include <cstdio>
 
 #include "cli/commands/scope.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/output/format_table.h"
 

@@ -2,8 +2,8 @@
 #include <cstdio>
 
 #include "cli/commands/scope.h"
-#include "common/base/units.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/units.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/output/format_table.h"
 

@@ -4,9 +4,9 @@
 #include <set>
 
 #include "cli/commands/node_command.h"
-#include "common/base/files.h"
 #include "common/base/ids.h"
-#include "common/base/text.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
 #include "common/core/replication/send/table_access.h"
 #include "common/daemon/print_sql.h"
 #include "common/fleet/report.h"

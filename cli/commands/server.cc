@@ -4,7 +4,7 @@
 
 #include "cli/commands/commands.h"
 #include "cli/commands/node_command.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/daemon/print_sql.h"
 #include "common/http/json_text.h"
 #include "common/query/output/format_table.h"

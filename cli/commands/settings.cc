@@ -3,7 +3,7 @@
 
 #include "cli/commands/scope.h"
 #include "cli/commands/terminal.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/plan.h"
 #include "common/query/output/format_table.h"
 

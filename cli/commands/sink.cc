@@ -4,8 +4,8 @@
 #include "cli/client/selection.h"
 #include "cli/commands/scope.h"
 #include "common/base/config/nearest.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::cli {

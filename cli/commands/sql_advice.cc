@@ -7,8 +7,8 @@
 
 #include "cli/client/selection.h"
 #include "common/base/config/nearest.h"
-#include "common/base/json.h"
-#include "common/base/text.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
 #include "common/http/json_text.h"
 #include "common/query/query.h"
 

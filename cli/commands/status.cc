@@ -4,8 +4,8 @@
 #include <cstdio>
 
 #include "cli/commands/node_command.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/replication/messages.h"
 #include "common/daemon/print_sql.h"
 #include "common/fleet/desired_state.h"

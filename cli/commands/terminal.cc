@@ -13,7 +13,7 @@
 #include <mutex>
 #include <optional>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 

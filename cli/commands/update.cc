@@ -4,8 +4,8 @@
 
 #include "cli/client/publisher.h"
 #include "cli/commands/scope.h"
-#include "common/base/text.h"
-#include "common/base/units.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
 #include "common/fleet/plan.h"
 #include "common/query/output/format_table.h"
 

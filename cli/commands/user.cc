@@ -4,8 +4,8 @@
 #include <cstdio>
 
 #include "cli/commands/node_command.h"
-#include "common/base/host_port.h"
-#include "common/base/text.h"
+#include "common/base/net/host_port.h"
+#include "common/base/text/text.h"
 #include "common/client/remote_node.h"
 #include "common/daemon/print_sql.h"
 #include "common/http/json_text.h"

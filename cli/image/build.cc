@@ -17,7 +17,7 @@
 #include "cli/image/packages.h"
 #include "cli/image/stage.h"
 #include "common/base/config/tree.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/base/version.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"

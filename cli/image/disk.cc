@@ -5,9 +5,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/base/files.h"
-#include "common/base/json.h"
+#include "common/base/os/files.h"
 #include "common/base/sha256.h"
+#include "common/base/text/json.h"
 #include "dunlin/bytes.h"
 #include "gateway/server/host/command.h"
 #include "gateway/server/host/files.h"

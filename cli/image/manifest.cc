@@ -2,7 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 
 namespace dunlin::image {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/formats/text.h"
 #include "common/query/output/export_format.h"
 

@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/base/time_parser.h"
+#include "common/base/time/time_parser.h"
 #include "common/formats/csv_layout.h"
 
 namespace dunlin::cli {

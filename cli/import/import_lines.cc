@@ -6,7 +6,7 @@
 #include "cli/import/annotated_csv.h"
 #include "cli/import/field_joiner.h"
 #include "cli/import/point_line.h"
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/core/log/points.h"
 #include "common/query/output/export_format.h"
 

@@ -11,8 +11,8 @@
 #include <optional>
 
 #include "cli/import/time_column.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/formats/csv_layout.h"
 #include "common/formats/text.h"

@@ -11,7 +11,7 @@
 #include <cerrno>
 
 #include "common/base/check.h"
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::cli {
 

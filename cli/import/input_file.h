@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "dunlin/result.h"
 
 namespace dunlin::cli {

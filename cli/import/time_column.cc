@@ -4,7 +4,7 @@
 #include <fstream>
 #include <vector>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/formats/csv_layout.h"
 #include "common/formats/csv_reader.h"
 #include "common/formats/lines.h"

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cmake/precompiled/core.h"
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/feature/context.h"
 #include "common/fleet/desired_state.h"
 #include "common/node/node.h"

@@ -4,7 +4,7 @@
 #include <mutex>
 #include <string>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 
 namespace dunlin::api {
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/feature/context.h"
 
 namespace dunlin::api {

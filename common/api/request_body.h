@@ -5,8 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/ids.h"
-#include "common/base/json.h"
-#include "common/base/time.h"
+#include "common/base/text/json.h"
+#include "common/base/time/time.h"
 #include "common/http/message.h"
 
 namespace dunlin::api {

@@ -1,6 +1,6 @@
 #include "dunlin/bytes.h"
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin {
 

@@ -2,7 +2,7 @@
 
 #include <future>
 
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 
 namespace dunlin::client {
 

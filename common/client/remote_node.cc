@@ -8,7 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/owned.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/tls.h"
 #include "common/node/transport/mqtt/tcp_sockets.h"
 #include "common/security/reserved_names.h"

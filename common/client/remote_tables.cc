@@ -5,7 +5,7 @@
 #include <thread>
 
 #include "common/base/data_files.h"
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/client/lateness.h"
 #include "common/client/node_client.h"
 #include "common/http/json_text.h"

@@ -9,8 +9,8 @@
 #include <sstream>
 #include <utility>
 
-#include "common/base/stop_event.h"
-#include "common/base/text.h"
+#include "common/base/os/stop_event.h"
+#include "common/base/text/text.h"
 #include "common/client/node_client.h"
 #include "common/node/local_socket.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
 
 namespace dunlin::daemon {

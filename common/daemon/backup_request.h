@@ -3,8 +3,8 @@
 #include <ctime>
 #include <string>
 
-#include "common/base/time.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/time.h"
+#include "common/base/time/wall_clock.h"
 
 // How a gateway asks `dunlin __backup` for a backup. That program may run as root, so the request
 // is a single byte on a stream socket. The answer is a JSON object with the texts `folder` and

@@ -3,7 +3,7 @@
 #include <stop_token>
 
 #include "common/base/config/table.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::daemon {

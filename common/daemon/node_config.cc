@@ -8,12 +8,12 @@
 #include <set>
 #include <utility>
 
-#include "common/base/child_program.h"
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/host_port.h"
-#include "common/base/units.h"
-#include "common/base/wall_clock.h"
+#include "common/base/net/host_port.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
+#include "common/base/text/units.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/core/replication/messages.h"
 #include "common/daemon/broker_access.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/base/config/table.h"
-#include "common/base/networks.h"
+#include "common/base/net/networks.h"
 #include "common/base/telemetry/log.h"
 #include "common/node/log_database.h"
 #include "common/security/bundle.h"

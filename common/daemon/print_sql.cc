@@ -10,7 +10,7 @@
 #include <filesystem>
 
 #include "common/base/data_files.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/client/lateness.h"
 #include "common/node/process_clock.h"
 #include "common/query/output/format_table.h"

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "common/base/config/table.h"
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/daemon/node_config.h"
 #include "common/node/node_view.h"
 

@@ -7,9 +7,9 @@
 #include <filesystem>
 #include <utility>
 
-#include "common/base/backoff.h"
-#include "common/base/problem_table.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/time/backoff.h"
+#include "common/base/time/wall_clock.h"
 #include "common/security/board.h"
 #include "common/security/private_file.h"
 

@@ -3,8 +3,8 @@
 #include <optional>
 #include <string>
 
-#include "common/base/child_program.h"
-#include "common/base/time.h"
+#include "common/base/os/child_program.h"
+#include "common/base/time/time.h"
 #include "common/daemon/node_config.h"
 #include "common/node/node_view.h"
 

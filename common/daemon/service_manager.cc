@@ -11,10 +11,10 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin {
 

@@ -6,7 +6,7 @@
 
 #include <stop_token>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 namespace dunlin {

@@ -2,8 +2,8 @@
 
 #include <sstream>
 
-#include "common/base/text.h"
-#include "common/base/units.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
 #include "common/core/log/limits.h"
 
 namespace dunlin::fleet {

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "common/base/config/definition.h"
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/micro_devices.h"
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::fleet {
 

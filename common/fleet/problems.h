@@ -2,7 +2,7 @@
 
 #include <functional>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/fleet/rollout.h"
 #include "common/rules/alert_state.h"
 

@@ -1,6 +1,6 @@
 #include "common/fleet/report.h"
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 
 namespace dunlin::fleet {
 

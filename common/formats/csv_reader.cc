@@ -6,8 +6,8 @@
 #include <set>
 
 #include "common/base/config/nearest.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/formats/text.h"
 

@@ -4,8 +4,8 @@
 #include <array>
 #include <optional>
 
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/formats/number.h"
 #include "common/formats/text.h"

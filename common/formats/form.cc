@@ -4,7 +4,7 @@
 #include <array>
 #include <nlohmann/json.hpp>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::formats {
 

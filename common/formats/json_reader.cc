@@ -4,10 +4,10 @@
 #include <cctype>
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
 #include "common/base/request_budget.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/formats/form.h"
 #include "common/formats/number.h"

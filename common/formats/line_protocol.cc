@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/points.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/form.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 namespace dunlin::formats {

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <system_error>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::formats {
 

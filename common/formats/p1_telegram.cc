@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/formats/crc16.h"
 
 namespace dunlin::formats {

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 #include "dunlin/stream.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/limits.h"
 
 namespace dunlin::formats {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "common/base/config/table.h"
-#include "common/base/time_parser.h"
+#include "common/base/time/time_parser.h"
 #include "common/formats/number.h"
 #include "dunlin/result.h"
 

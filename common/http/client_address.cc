@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 
 namespace dunlin::http {
 

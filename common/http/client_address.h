@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/networks.h"
+#include "common/base/net/networks.h"
 #include "common/http/message.h"
 
 // Finds the address of a client, also behind trusted proxies. An address has 4 bytes for IPv4. For

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/http/tls.h"
 
 namespace dunlin::http {

@@ -5,8 +5,8 @@
 #include <charconv>
 #include <utility>
 
-#include "common/base/local_user.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/local_user.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/loopback_user.h"
 #include "common/http/poller_mark.h"
 

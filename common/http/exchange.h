@@ -4,7 +4,7 @@
 #include <string>
 
 #include "common/base/request_budget.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/http/client_address.h"
 #include "common/http/connection.h"
 #include "common/http/deferred.h"

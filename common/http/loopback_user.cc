@@ -16,8 +16,8 @@
 #include <mutex>
 #include <string>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::http {
 

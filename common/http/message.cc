@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
 #include "common/base/request_budget.h"
+#include "common/base/text/json.h"
 #include "common/http/json_text.h"
 
 namespace dunlin::http {

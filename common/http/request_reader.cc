@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::http {
 

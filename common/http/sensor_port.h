@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/networks.h"
+#include "common/base/net/networks.h"
 
 namespace dunlin::http {
 

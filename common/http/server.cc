@@ -19,11 +19,11 @@
 #include <vector>
 
 #include "common/base/check.h"
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 #include "common/base/owned.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/client_address.h"
 #include "common/http/exchange.h"
 #include "common/http/sensor_port.h"

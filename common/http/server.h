@@ -8,8 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/networks.h"
+#include "common/base/net/networks.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/http/message.h"
 #include "common/http/router.h"
 #include "common/http/tls.h"

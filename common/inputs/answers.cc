@@ -6,7 +6,7 @@
 #include <sstream>
 
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/input_settings.h"
 #include "common/inputs/attach.h"
 #include "common/inputs/chips.h"

@@ -6,8 +6,8 @@
 
 #include <algorithm>
 
-#include "common/base/child_program.h"
-#include "common/base/files.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
 #include "common/fleet/desired_state.h"
 #include "common/fleet/update/files.h"
 #include "common/inputs/chips.h"

@@ -5,7 +5,7 @@
 #include <iomanip>
 #include <sstream>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/core/log/repeat_marks.h"
 #include "common/security/private_file.h"
 

@@ -4,7 +4,7 @@
 #include <mutex>
 #include <string>
 
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "common/node/log_database.h"
 #include "common/node/node.h"
 

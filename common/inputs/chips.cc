@@ -5,9 +5,9 @@
 #include <cstdio>
 #include <span>
 
-#include "common/base/files.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/formats/number.h"
 #include "common/formats/text.h"
 #include "common/inputs/schedule.h"

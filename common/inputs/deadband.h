@@ -6,7 +6,7 @@
 #include <string>
 #include <unordered_map>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/inputs/input.h"
 
 namespace dunlin::inputs {

@@ -4,7 +4,7 @@
 #include <sstream>
 #include <utility>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/sha256.h"
 #include "common/base/telemetry/log.h"
 #include "common/security/private_file.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 #include "common/formats/field_spec.h"

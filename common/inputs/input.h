@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/base/config/table.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/formats/reading.h"
 #include "common/inputs/format_names.h"
 #include "dunlin/stream.h"

@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "common/base/dated_ahead.h"
-#include "common/base/files.h"
-#include "common/base/stop_event.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/os/stop_event.h"
+#include "common/base/time/dated_ahead.h"
+#include "common/base/time/wall_clock.h"
 #include "common/formats/text.h"
 #include "common/inputs/field_map.h"
 #include "common/inputs/schedule.h"

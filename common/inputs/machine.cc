@@ -6,8 +6,8 @@
 #include <filesystem>
 #include <set>
 
-#include "common/base/interfaces.h"
-#include "common/base/text.h"
+#include "common/base/net/interfaces.h"
+#include "common/base/text/text.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/reading_text.h"
 #include "common/inputs/sysfs.h"

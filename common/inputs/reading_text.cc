@@ -1,6 +1,6 @@
 #include "common/inputs/reading_text.h"
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/inputs/reading_filter.h"
 #include "dunlin/bytes.h"
 

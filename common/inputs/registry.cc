@@ -5,8 +5,8 @@
 #include <set>
 
 #include "common/base/config/tree.h"
-#include "common/base/text.h"
-#include "common/base/units.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
 #include "common/formats/field_spec.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/cleaned_input.h"

@@ -5,7 +5,7 @@
 #include <ostream>
 #include <utility>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::inputs {
 

@@ -8,13 +8,13 @@
 #include <thread>
 #include <utility>
 
-#include "common/base/backoff.h"
 #include "common/base/config/tree.h"
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/backoff.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/inputs/machine.h"
 
 namespace dunlin::inputs {

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/base/config/table.h"
-#include "common/base/stop_event.h"
+#include "common/base/os/stop_event.h"
 #include "dunlin/result.h"
 
 namespace dunlin::inputs {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/random.h"
 #include "common/rules/alert_state.h"
 

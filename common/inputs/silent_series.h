@@ -4,7 +4,7 @@
 #include <mutex>
 #include <unordered_map>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "dunlin/stream.h"
 
 namespace dunlin::inputs {

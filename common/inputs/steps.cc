@@ -6,7 +6,7 @@
 #include <cmath>
 
 #include "common/base/config/nearest.h"
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 #include "common/formats/field_spec.h"

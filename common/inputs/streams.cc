@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/dated_ahead.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/dated_ahead.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"

@@ -9,8 +9,8 @@
 #include <filesystem>
 #include <map>
 
-#include "common/base/files.h"
-#include "common/base/stop_event.h"
+#include "common/base/os/files.h"
+#include "common/base/os/stop_event.h"
 
 namespace dunlin::inputs {
 

@@ -7,7 +7,7 @@
 
 #include "common/base/config/nearest.h"
 #include "common/base/config/tree.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/formats/form.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/reading_text.h"

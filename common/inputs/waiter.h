@@ -3,8 +3,8 @@
 #include <chrono>
 #include <stop_token>
 
-#include "common/base/host_port.h"
-#include "common/base/stop_event.h"
+#include "common/base/net/host_port.h"
+#include "common/base/os/stop_event.h"
 #include "dunlin/result.h"
 
 namespace dunlin::inputs {

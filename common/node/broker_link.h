@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 namespace dunlin::node {

@@ -2,7 +2,7 @@
 
 #include <stop_token>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/base/shared_tables.h"
 #include "common/core/replication/io.h"
 #include "common/core/replication/receive/table_log_quota.h"

@@ -4,8 +4,8 @@
 #include <unordered_map>
 #include <unordered_set>
 
-#include "common/base/text.h"
-#include "common/base/time_parser.h"
+#include "common/base/text/text.h"
+#include "common/base/time/time_parser.h"
 #include "common/query/warnings_json.h"
 #include "common/series/snapshot.h"
 

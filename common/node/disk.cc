@@ -12,7 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/process_clock.h"
 
 namespace dunlin::node {

@@ -13,7 +13,7 @@
 #include <thread>
 #include <variant>
 
-#include "common/base/stop_event.h"
+#include "common/base/os/stop_event.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/node/disk_queue.h"
 #include "common/node/node_view.h"

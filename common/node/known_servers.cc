@@ -1,7 +1,7 @@
 #include "common/node/known_servers.h"
 
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::node {
 

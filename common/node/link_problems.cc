@@ -1,5 +1,5 @@
 #include "common/node/link_problems.h"
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 
 namespace dunlin::node {
 

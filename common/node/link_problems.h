@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/core/replication/link/pacer.h"
 
 namespace dunlin::node {

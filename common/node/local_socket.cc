@@ -12,8 +12,8 @@
 #include <cstring>
 
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/local_user.h"
+#include "common/base/os/files.h"
+#include "common/base/os/local_user.h"
 
 namespace dunlin::node {
 

@@ -13,16 +13,16 @@
 #include <map>
 #include <thread>
 
-#include "common/base/backoff.h"
 #include "common/base/data_files.h"
-#include "common/base/file_descriptor.h"
-#include "common/base/private_paths.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/private_paths.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
+#include "common/base/time/backoff.h"
+#include "common/base/time/wall_clock.h"
 #include "common/base/version.h"
-#include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/node/assessed_reader.h"
 #include "common/node/group/close_mark.h"

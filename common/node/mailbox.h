@@ -5,7 +5,7 @@
 #include <map>
 
 #include "common/base/ids.h"
-#include "common/base/token_bucket.h"
+#include "common/base/time/token_bucket.h"
 
 namespace dunlin::node {
 

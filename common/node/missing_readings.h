@@ -6,7 +6,7 @@
 #include <memory>
 #include <mutex>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/entry.h"
 #include "common/node/node_view.h"
 #include "common/storage/sqlite.h"

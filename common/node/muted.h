@@ -5,7 +5,7 @@
 #include <set>
 
 #include "common/base/ids.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/replication/io.h"
 
 namespace dunlin::node {

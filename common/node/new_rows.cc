@@ -7,7 +7,7 @@
 #include <set>
 #include <utility>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/points.h"

@@ -3,10 +3,10 @@
 #include <algorithm>
 
 #include "common/base/data_files.h"
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/utf8.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/utf8.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/replication/envelope.h"
 #include "common/node/link_problems.h"
 #include "common/node/process_clock.h"

@@ -3,7 +3,7 @@
 #include <functional>
 #include <string>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/core/replication/replica.h"
 #include "common/node/broker_link.h"
 #include "common/node/group/state.h"

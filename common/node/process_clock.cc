@@ -10,10 +10,10 @@
 #include <mutex>
 #include <sstream>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::node::process_clock {
 

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "common/base/node_clock.h"
+#include "common/base/time/node_clock.h"
 
 namespace dunlin::node {
 

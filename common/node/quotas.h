@@ -3,7 +3,7 @@
 #include <map>
 #include <mutex>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/writer.h"
 
 namespace dunlin::node {

@@ -2,7 +2,7 @@
 
 #include <numeric>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/series/warnings/repeats.h"
 #include "common/storage/row_values.h"
 

@@ -29,8 +29,8 @@
 
 #include "common/base/data_files.h"
 #include "common/base/request_budget.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/summary_stream.h"
 #include "common/query/computed.h"
 #include "common/query/sql/case_check.h"

@@ -6,7 +6,7 @@
 #include <set>
 #include <utility>
 
-#include "common/base/units.h"
+#include "common/base/text/units.h"
 #include "common/query/sql/table_function.h"
 
 namespace dunlin::query {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/base/time_zone.h"
+#include "common/base/time/time_zone.h"
 #include "common/query/aggregate.h"
 
 namespace dunlin::query {

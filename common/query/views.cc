@@ -4,7 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/query/computed.h"
 #include "common/series/metadata.h"
 #include "common/series/snapshot.h"

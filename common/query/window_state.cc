@@ -2,8 +2,8 @@
 
 #include <charconv>
 
-#include "common/base/time_parser.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/time_parser.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::query {
 

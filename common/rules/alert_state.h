@@ -5,7 +5,7 @@
 #include <span>
 #include <string>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/tags.h"
 
 namespace dunlin::rules {

@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <utility>
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/series/datum.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/tags.h"
 #include "common/rules/hours.h"
 #include "dunlin/result.h"

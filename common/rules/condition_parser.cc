@@ -4,8 +4,8 @@
 #include <cmath>
 #include <utility>
 
-#include "common/base/units.h"
-#include "common/base/utf8.h"
+#include "common/base/text/units.h"
+#include "common/base/text/utf8.h"
 #include "common/rules/condition.h"
 
 namespace dunlin::rules {

@@ -3,8 +3,8 @@
 #include <optional>
 #include <string_view>
 
-#include "common/base/time.h"
-#include "common/base/time_zone.h"
+#include "common/base/time/time.h"
+#include "common/base/time/time_zone.h"
 #include "dunlin/result.h"
 
 namespace dunlin::rules {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/units.h"
-#include "common/base/utf8.h"
+#include "common/base/text/units.h"
+#include "common/base/text/utf8.h"
 #include "common/rules/condition.h"
 #include "common/storage/sandbox/sql_words.h"
 

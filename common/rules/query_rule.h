@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 namespace dunlin::rules {

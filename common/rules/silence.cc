@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/rules/alert_state.h"
 
 namespace dunlin::rules {

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/tags.h"
 
 namespace dunlin::rules {

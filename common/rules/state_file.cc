@@ -7,9 +7,9 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem_table.h"
 #include "common/rules/engine.h"
 #include "common/security/private_file.h"
 

@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "dunlin/bytes.h"
 #include "dunlin/result.h"
 

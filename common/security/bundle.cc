@@ -5,8 +5,8 @@
 #include <filesystem>
 #include <mutex>
 
-#include "common/base/host_port.h"
-#include "common/base/private_paths.h"
+#include "common/base/net/host_port.h"
+#include "common/base/os/private_paths.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"
 #include "dunlin/bytes.h"

@@ -11,8 +11,8 @@
 #include <chrono>
 
 #include "common/base/check.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/security/openssl_keys.h"
 #include "common/security/public_key.h"
 #include "common/security/reserved_names.h"

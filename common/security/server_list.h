@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/security/certificate.h"
 
 namespace dunlin::security {

@@ -8,8 +8,8 @@ extern "C" {  // the header of Mbed TLS 2.28 lacks extern "C"
 #include <algorithm>
 
 #include "common/base/check.h"
-#include "common/base/host_port.h"
-#include "common/base/text.h"
+#include "common/base/net/host_port.h"
+#include "common/base/text/text.h"
 #include "common/security/keys.h"
 
 namespace dunlin::security {

@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 
 namespace dunlin::series {
 

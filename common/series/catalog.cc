@@ -29,7 +29,7 @@
 #include <unordered_set>
 #include <utility>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/segment_codec.h"

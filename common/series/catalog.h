@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/limits.h"
 #include "common/series/boots.h"

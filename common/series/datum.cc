@@ -1,6 +1,6 @@
 #include "common/series/datum.h"
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/series/warnings/long_integers.h"
 
 namespace dunlin::series {

@@ -4,7 +4,7 @@
 #include <filesystem>
 
 #include "common/base/data_files.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::series {
 

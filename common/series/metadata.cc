@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "common/base/data_files.h"
-#include "common/base/json.h"
-#include "common/base/text.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 #include "common/series/corrections/replacements.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/base/shared_tables.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/storage/sqlite.h"
 
 // The rules that say how long gateways keep readings (docs/internals/history.md, "Who sets

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "common/core/log/tags.h"
 #include "dunlin/sql.h"
 

@@ -8,10 +8,10 @@
 #include <span>
 #include <variant>
 
-#include "common/base/text.h"
-#include "common/base/time_parser.h"
-#include "common/base/time_text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/time_parser.h"
+#include "common/base/time/time_text.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::series {
 

@@ -3,8 +3,8 @@
 #include <map>
 #include <mutex>
 
+#include "common/base/os/private_paths.h"
 #include "common/base/owned.h"
-#include "common/base/private_paths.h"
 #include "common/storage/page_checksums.h"
 #include "common/storage/sandbox/heap_watch.h"
 #include "common/storage/sandbox/sql_words.h"

@@ -3,7 +3,7 @@
 #include <optional>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/codec/table_ops.h"
 #include "common/tables/definition.h"
 

@@ -4,7 +4,7 @@
 
 #include "common/base/big_endian.h"
 #include "common/base/sha256.h"
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/tables/operator_mark.h"
 
 namespace dunlin::tables {

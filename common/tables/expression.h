@@ -2,7 +2,7 @@
 
 #include <map>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/storage/sandbox/sandbox.h"
 #include "common/tables/definition.h"
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string_view>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/storage/sandbox/sandbox.h"
 #include "common/tables/recorder.h"
 #include "dunlin/result.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/storage/sandbox/views.h"
 
 namespace dunlin::tables {

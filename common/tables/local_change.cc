@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/tables/fleet_schema.h"
 #include "common/tables/layout.h"

@@ -3,7 +3,7 @@
 #include <span>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/log_id.h"
 #include "common/tables/definition.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/storage/sandbox/sandbox.h"
 #include "common/tables/operator_mark.h"
 

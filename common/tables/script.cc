@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "common/base/sha256.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/log/limits.h"
 #include "common/storage/sandbox/heap_watch.h"
 #include "common/tables/change_applier.h"

@@ -3,7 +3,7 @@
 #include <bit>
 #include <limits>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::tables {
 

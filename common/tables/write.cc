@@ -1,7 +1,7 @@
 #include <algorithm>
 
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/storage/sandbox/heap_watch.h"
 #include "common/tables/layout.h"
 #include "common/tables/local_change.h"

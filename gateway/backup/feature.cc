@@ -7,11 +7,11 @@
 #include <condition_variable>
 #include <filesystem>
 
-#include "common/base/background_thread.h"
-#include "common/base/child_program.h"
-#include "common/base/files.h"
-#include "common/base/json.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/background_thread.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/json.h"
 #include "common/daemon/backup_request.h"
 #include "common/feature/credential_backups.h"
 #include "common/http/json_text.h"

@@ -4,7 +4,7 @@
 #include <thread>
 
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/security/keys.h"
 #include "gateway/consensus/ledger.h"
 #include "gateway/consensus/local_copy.h"

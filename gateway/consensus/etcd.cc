@@ -6,8 +6,8 @@
 #include <thread>
 #include <utility>
 
-#include "common/base/json.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "dunlin/bytes.h"
 
 namespace dunlin::gateway {

@@ -1,6 +1,6 @@
 #include "gateway/consensus/health.h"
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
 
 namespace dunlin::gateway {

@@ -1,7 +1,7 @@
 #include "gateway/consensus/local_copy.h"
 
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/security/keys.h"
 #include "gateway/consensus/ledger.h"
 

@@ -3,7 +3,7 @@
 #include <bit>
 #include <nlohmann/json.hpp>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/sql/statement.h"
 #include "gateway/consensus/ledger.h"
 #include "gateway/consensus/local_copy.h"

@@ -3,7 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/status/replaced_nodes.h"
-#include "common/base/background_thread.h"
+#include "common/base/os/background_thread.h"
 
 namespace dunlin::gateway {
 

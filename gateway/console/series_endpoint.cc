@@ -4,8 +4,8 @@
 #include <sstream>
 
 #include "common/api/read/reading_endpoints.h"
-#include "common/base/time_parser.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/time_parser.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/computed.h"
 #include "common/query/sql/column_types.h"
 #include "common/query/views.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <map>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/series/cursor.h"
 
 namespace dunlin::gateway {

@@ -4,8 +4,8 @@
 #include <cmath>
 #include <set>
 
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/points.h"

@@ -1,5 +1,5 @@
 #include "gateway/corrections/correction_request.h"
-#include "common/base/time_parser.h"
+#include "common/base/time/time_parser.h"
 
 #include <fnmatch.h>
 
@@ -7,9 +7,9 @@
 #include <cmath>
 #include <set>
 
-#include "common/base/text.h"
-#include "common/base/utf8.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/core/log/repeat_marks.h"

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/problem.h"
-#include "common/base/text.h"
+#include "common/base/problems/problem.h"
+#include "common/base/text/text.h"
 #include "common/rules/condition.h"
 #include "gateway/rules/saved_condition.h"
 

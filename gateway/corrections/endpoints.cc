@@ -5,9 +5,9 @@
 
 #include "common/api/read/queries.h"
 #include "common/api/request_body.h"
-#include "common/base/json.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
 #include "common/fleet/fleet_tables.h"

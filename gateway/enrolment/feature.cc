@@ -5,9 +5,9 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/auth/guard.h"
-#include "common/base/files.h"
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 #include "common/base/offer.h"
+#include "common/base/os/files.h"
 #include "gateway/enrolment/authority_link.h"
 
 namespace dunlin::gateway {

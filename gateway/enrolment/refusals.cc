@@ -5,8 +5,8 @@
 #include <tuple>
 #include <utility>
 
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::gateway {
 

@@ -4,10 +4,10 @@
 #include <unistd.h>
 
 #include "common/api/status/replaced_nodes.h"
-#include "common/base/json.h"
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/client/remote_node.h"
 #include "common/fleet/micro_devices.h"
 #include "common/http/json_text.h"

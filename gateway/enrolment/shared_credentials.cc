@@ -3,9 +3,9 @@
 #include <fstream>
 
 #include "common/base/data_files.h"
-#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/json_text.h"
 #include "common/security/bundle.h"
 #include "common/security/keys.h"

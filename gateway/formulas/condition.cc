@@ -2,8 +2,8 @@
 
 #include <cmath>
 
-#include "common/base/units.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/units.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/aggregate_scan.h"
 #include "common/query/views.h"
 #include "gateway/formulas/tracks.h"

@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::formulas {
 

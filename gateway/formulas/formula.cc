@@ -5,8 +5,8 @@
 #include <cmath>
 #include <map>
 
-#include "common/base/units.h"
-#include "common/base/utf8.h"
+#include "common/base/text/units.h"
+#include "common/base/text/utf8.h"
 #include "gateway/corrected_rules.h"
 
 namespace dunlin::formulas {

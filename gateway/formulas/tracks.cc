@@ -2,8 +2,8 @@
 
 #include <cmath>
 
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/series/cursor.h"
 
 namespace dunlin::formulas {

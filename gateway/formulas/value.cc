@@ -1,7 +1,7 @@
 #include "gateway/formulas/value.h"
 
 #include "common/base/config/nearest.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/query/field_kinds.h"
 #include "common/query/sql/latest_table.h"
 #include "common/series/cursor.h"

@@ -2,8 +2,8 @@
 
 #include <malloc.h>
 
-#include "common/base/problem_table.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/log/stream_quota.h"
 #include "common/series/warnings/repeats.h"

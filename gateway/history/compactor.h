@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/series/follow/follower.h"
 #include "gateway/history/job.h"
 

@@ -1,8 +1,8 @@
 #include "gateway/history/copier.h"
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/codec/checksum.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"

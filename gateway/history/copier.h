@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/base/random.h"
 #include "gateway/history/copy.h"
 

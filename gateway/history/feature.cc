@@ -6,10 +6,10 @@
 #include <condition_variable>
 #include <cstdlib>
 
-#include "common/base/background_thread.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/background_thread.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/group/close_mark.h"
 #include "common/node/node.h"
 #include "common/series/scan/head_index.h"

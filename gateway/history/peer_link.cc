@@ -1,8 +1,8 @@
 #include "gateway/history/peer_link.h"
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/control_channel.h"
 #include "common/node/disk.h"
 #include "common/node/history_topic.h"

@@ -2,9 +2,9 @@
 
 #include <filesystem>
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/storage/repair/repair.h"
 
 namespace dunlin::gateway::history {

@@ -1,7 +1,7 @@
 // Deletes the segments whose readings are in history.
 #include <thread>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/storage/row_values.h"
 #include "gateway/history/job.h"
 

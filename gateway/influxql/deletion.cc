@@ -1,6 +1,6 @@
 #include "gateway/influxql/deletion.h"
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/log/points.h"
 #include "gateway/influxql/measurement.h"
 

@@ -5,9 +5,9 @@
 
 #include "common/api/read/result_stream.h"
 #include "common/api/write/influx_buckets.h"
-#include "common/base/json.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/json_text.h"
 #include "common/http/request_reader.h"
 #include "gateway/corrections/endpoints.h"

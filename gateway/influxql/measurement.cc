@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/core/log/summary_stream.h"

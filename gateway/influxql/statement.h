@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time_zone.h"
+#include "common/base/time/time_zone.h"
 #include "common/series/datum.h"
 #include "gateway/influxql/pattern.h"
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/text.h"
-#include "common/base/time_parser.h"
+#include "common/base/text/text.h"
+#include "common/base/time/time_parser.h"
 #include "common/formats/text.h"
 #include "gateway/influxql/expression.h"
 

@@ -5,7 +5,7 @@
 #include <chrono>
 #include <cmath>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::influxql {

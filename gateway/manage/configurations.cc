@@ -1,7 +1,7 @@
 #include "gateway/manage/configurations.h"
 
 #include "common/base/config/tree.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/micro_devices.h"
 

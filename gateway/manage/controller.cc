@@ -1,9 +1,9 @@
 #include "gateway/manage/controller.h"
 
-#include "common/base/backoff.h"
 #include "common/base/data_files.h"
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/time/backoff.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_states.h"
 #include "common/fleet/micro_devices.h"

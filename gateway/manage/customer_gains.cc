@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/query/query.h"
 #include "common/series/corrections/replacements.h"

@@ -2,10 +2,10 @@
 
 #include <atomic>
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/micro_devices.h"
 #include "common/query/query.h"
 #include "common/series/metadata.h"

@@ -1,9 +1,9 @@
 #include "gateway/manage/input_endpoints.h"
 
 #include "common/api/request_body.h"
-#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/micro_devices.h"
 #include "common/http/deferred.h"

@@ -1,7 +1,7 @@
 #include "gateway/manage/live_answers.h"
 
-#include "common/base/json.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/message.h"
 
 namespace dunlin::gateway {

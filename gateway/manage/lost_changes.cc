@@ -5,7 +5,7 @@
 #include <fstream>
 #include <set>
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/fleet/restore_times.h"
 
 namespace dunlin::gateway {

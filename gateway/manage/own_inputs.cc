@@ -1,6 +1,6 @@
 #include "gateway/manage/own_inputs.h"
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/fleet/input_settings.h"
 #include "common/inputs/attach.h"

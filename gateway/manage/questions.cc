@@ -1,6 +1,6 @@
 #include "gateway/manage/questions.h"
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/micro_devices.h"
 #include "common/node/node.h"
 #include "common/node/topics.h"

@@ -3,8 +3,8 @@
 #include <filesystem>
 
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/node/topics.h"
 #include "common/security/bundle.h"

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/micro_devices.h"
 #include "common/query/output/format_table.h"

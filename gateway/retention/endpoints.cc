@@ -1,9 +1,9 @@
 #include "gateway/retention/endpoints.h"
 
 #include "common/api/request_body.h"
-#include "common/base/text.h"
-#include "common/base/units.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "gateway/feature.h"
 #include "gateway/retention/usage.h"

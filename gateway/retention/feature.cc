@@ -3,8 +3,8 @@
 #include <condition_variable>
 #include <nlohmann/json.hpp>
 
-#include "common/base/problem_table.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/node/disk.h"

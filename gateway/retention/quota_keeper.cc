@@ -5,9 +5,9 @@
 
 #include "common/api/auth/tokens.h"
 #include "common/base/data_files.h"
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/disk.h"
 #include "common/storage/logs/log_file.h"
 #include "common/storage/meta.h"

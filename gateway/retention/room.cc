@@ -2,9 +2,9 @@
 
 #include <cmath>
 
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::gateway::retention {
 

@@ -2,7 +2,7 @@
 
 #include <deque>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/storage/history/history_records.h"
 
 namespace dunlin::gateway::retention {

@@ -2,8 +2,8 @@
 
 #include "common/api/status/replaced_nodes.h"
 #include "common/base/data_files.h"
-#include "common/base/problem_table.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/storage/logs/log_file.h"
 

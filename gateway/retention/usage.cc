@@ -1,6 +1,6 @@
 #include "gateway/retention/usage.h"
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/core/log/summary_stream.h"
 #include "common/core/log/tags.h"

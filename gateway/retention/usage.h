@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "gateway/retention/rules.h"
 
 namespace dunlin::gateway::retention {

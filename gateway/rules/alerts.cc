@@ -1,8 +1,8 @@
 #include "gateway/rules/alerts.h"
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/problems.h"
 #include "common/query/output/format_table.h"
 #include "gateway/corrected_rules.h"

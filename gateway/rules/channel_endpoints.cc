@@ -4,7 +4,7 @@
 #include <list>
 
 #include "common/api/audit.h"
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/feature/credential_backups.h"
 #include "common/feature/server_copies.h"
 #include "common/http/deferred.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/json.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/json.h"
 #include "common/node/topics.h"
 #include "common/query/output/format_table.h"
 #include "common/security/private_file.h"

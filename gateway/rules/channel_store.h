@@ -2,7 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "dunlin/sql.h"
 #include "gateway/rules/channel.h"
 

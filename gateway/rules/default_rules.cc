@@ -2,8 +2,8 @@
 
 #include "common/api/request_body.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/rules/stored_samples.h"

@@ -4,9 +4,9 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/base/json.h"
 #include "common/base/sha256.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/output/format_table.h"
 #include "common/rules/condition.h"
 #include "gateway/rules/wording.h"

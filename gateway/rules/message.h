@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/config/table.h"
-#include "common/base/time_zone.h"
+#include "common/base/time/time_zone.h"
 #include "common/rules/alert_state.h"
 #include "gateway/rules/text_template.h"
 

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "common/base/backoff.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/backoff.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::gateway {
 

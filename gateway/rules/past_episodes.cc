@@ -2,8 +2,8 @@
 
 #include "common/api/read/result_stream.h"
 #include "common/base/data_files.h"
-#include "common/base/time_parser.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/time_parser.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/output/format_table.h"
 #include "gateway/corrected_rules.h"
 #include "gateway/rules/backtest.h"

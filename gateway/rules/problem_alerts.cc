@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/node/peer_state.h"
 
 namespace dunlin::gateway {

@@ -3,9 +3,9 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
 #include "common/base/request_budget.h"
-#include "common/base/text.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
 #include "common/node/completeness.h"
 #include "common/query/sql/time_rewrite.h"
 #include "common/series/snapshot.h"

@@ -4,7 +4,7 @@
 
 #include "common/api/request_body.h"
 #include "common/api/status/replaced_nodes.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/rules/condition.h"
 #include "gateway/manage/plan_endpoints.h"
 #include "gateway/rules/saved_condition.h"

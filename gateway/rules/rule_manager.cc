@@ -3,7 +3,7 @@
 #include <sstream>
 
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/import_marks.h"
 #include "common/fleet/input_states.h"
 #include "common/fleet/micro_devices.h"

@@ -6,8 +6,8 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/base/text.h"
-#include "common/base/units.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/query/output/format_table.h"

@@ -1,6 +1,6 @@
 // POST /v1/segments, through which `dunlin node import` delivers segments without the broker.
 #include "gateway/feature.h"
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/http/json_text.h"
 #include "common/node/local_socket.h"
 #include "common/node/node.h"

@@ -6,8 +6,8 @@
 
 #include "common/api/read/queries.h"
 #include "common/base/config/nearest.h"
-#include "common/base/problem_table.h"
-#include "common/base/time_parser.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/time/time_parser.h"
 #include "gateway/sinks/sink_check.h"
 
 namespace dunlin::gateway {

@@ -1,7 +1,7 @@
 #include "gateway/sinks/progress.h"
 
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/storage/file_version.h"
 #include "common/storage/meta.h"

@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "common/base/sha256.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/update/files.h"
 #include "common/query/output/format_table.h"
 

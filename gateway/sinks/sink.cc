@@ -2,13 +2,13 @@
 
 #include <filesystem>
 
-#include "common/base/backoff.h"
 #include "common/base/data_files.h"
-#include "common/base/private_paths.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/private_paths.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/backoff.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/node.h"
 #include "common/node/process_clock.h"
 #include "common/query/output/format_table.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/points.h"
 #include "common/series/corrections/corrector.h"

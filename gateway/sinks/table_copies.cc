@@ -1,7 +1,7 @@
 #include "gateway/sinks/table_copies.h"
 
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/cbor.h"
 
 namespace dunlin::gateway {

@@ -10,10 +10,10 @@
 
 #include "common/api/auth/guard.h"
 #include "common/api/request_body.h"
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/inputs/settings_check.h"
 #include "gateway/manage/controller.h"

@@ -1,8 +1,8 @@
 #include "gateway/timeline/changes.h"
 
 #include "common/base/data_files.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/plan.h"

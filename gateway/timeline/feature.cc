@@ -6,9 +6,9 @@
 
 #include "common/api/audit.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/base/version.h"
-#include "common/base/wall_clock.h"
 #include "gateway/timeline/changes.h"
 #include "gateway/timeline/happenings.h"
 

@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/storage/repair/set_aside.h"
 
 namespace dunlin::gateway {

@@ -9,11 +9,11 @@
 
 #include "common/api/auth/tokens.h"
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/json.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/sha256.h"
-#include "common/base/text.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
 #include "common/security/private_file.h"
 #include "gateway/users/common_passwords.h"
 

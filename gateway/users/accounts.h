@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "common/api/auth/users.h"
-#include "common/base/problem.h"
-#include "common/base/time.h"
+#include "common/base/problems/problem.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 namespace dunlin::gateway {

@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::gateway {
 

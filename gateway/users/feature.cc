@@ -5,10 +5,10 @@
 
 #include "common/api/auth/credential_endpoints.h"
 #include "common/base/data_files.h"
-#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/feature/credential_backups.h"
 #include "common/feature/server_copies.h"
 #include "common/http/host.h"

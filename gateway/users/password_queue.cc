@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/problem_table.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/router.h"
 
 namespace dunlin::gateway {

@@ -9,8 +9,8 @@
 #include <thread>
 #include <vector>
 
-#include "common/base/problem.h"
-#include "common/base/time.h"
+#include "common/base/problems/problem.h"
+#include "common/base/time/time.h"
 #include "common/http/deferred.h"
 
 namespace dunlin::gateway {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/bench/fleet.h"
 #include "tests/support/etcd_cluster.h"
 

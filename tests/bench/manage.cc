@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/bench/fleet.h"
 #include "tests/support/eventually.h"
 #include "tests/support/memory.h"

@@ -8,7 +8,7 @@
 #include <fstream>
 #include <sstream>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/bench/series_systems.h"
 
 namespace dunlin::bench {

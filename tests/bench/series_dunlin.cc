@@ -5,7 +5,7 @@
 #include <fstream>
 #include <future>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/series/follow/follower.h"
 #include "tests/bench/byte_counter.h"
 #include "tests/bench/fleet.h"

@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "dunlin/database.h"
 #include "tests/support/clickhouse.h"
 #include "tests/support/eventually.h"

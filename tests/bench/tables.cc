@@ -11,7 +11,7 @@
 #include <map>
 #include <thread>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/log_database.h"
 #include "common/node/node.h"
 #include "common/query/query.h"

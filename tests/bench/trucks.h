@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/random.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/stream.h"
 
 // Makes up the readings of trucks, after the IoT case of the Time Series Benchmark Suite. Each

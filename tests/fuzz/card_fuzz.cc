@@ -1,7 +1,7 @@
 // Parses the input as dunlin.txt, and as each text that status.txt is made from.
 #include "cli/card/card_file.h"
 #include "cli/card/card_status.h"
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

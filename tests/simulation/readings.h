@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/base/random.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/tags.h"
 #include "common/core/replication/io.h"

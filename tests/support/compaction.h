@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "gateway/history/compactor.h"
 
 namespace dunlin::test {

@@ -2,7 +2,7 @@
 
 #include <atomic>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::test {
 

@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "common/base/check.h"
-#include "common/base/stop_event.h"
+#include "common/base/os/stop_event.h"
 
 namespace dunlin::test {
 

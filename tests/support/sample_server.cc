@@ -1,6 +1,6 @@
 #include "tests/support/sample_server.h"
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "dunlin/bytes.h"
 #include "tests/support/eventually.h"
 #include "tests/support/http_client.h"

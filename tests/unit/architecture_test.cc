@@ -189,7 +189,7 @@ TEST(Architecture, ForeignSqlRunsOnlyInTheSandbox) {
 TEST(Architecture, OneFunctionParsesJson) {
   const std::regex parses(R"(son::(parse|accept|sax_parse|from_\w+)\()");
   for (const Source& source : sources()) {
-    if (source.path == "common/base/json.h") continue;
+    if (source.path == "common/base/text/json.h") continue;
     for (const std::string& line : source.lines) {
       if (line.find("son::") == line.npos || !std::regex_search(line, parses)) continue;
       // A scanner builds no value, but its file must bound the depth all the same.

@@ -1,10 +1,10 @@
 #include "common/api/auth/credential_endpoints.h"
 
 #include "common/api/audit.h"
-#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/feature/credential_backups.h"
 #include "common/series/device_labels.h"
 

@@ -4,9 +4,9 @@
 #include <tuple>
 
 #include "common/api/auth/tokens.h"
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::api {
 

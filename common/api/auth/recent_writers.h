@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/http/host.h"
 
 namespace dunlin::api {

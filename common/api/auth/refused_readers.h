@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 
 namespace dunlin::api {
 

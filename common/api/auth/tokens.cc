@@ -7,12 +7,12 @@
 #include <cerrno>
 #include <nlohmann/json.hpp>
 
-#include "common/base/files.h"
-#include "common/base/json.h"
-#include "common/base/problem_table.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/sha256.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/host.h"
 #include "common/http/request_reader.h"
 #include "common/security/keys.h"

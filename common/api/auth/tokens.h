@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/base/networks.h"
-#include "common/base/problem.h"
-#include "common/base/time.h"
+#include "common/base/net/networks.h"
+#include "common/base/problems/problem.h"
+#include "common/base/time/time.h"
 #include "common/http/message.h"
 
 namespace dunlin::api {

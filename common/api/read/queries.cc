@@ -2,7 +2,7 @@
 
 #include "common/api/auth/limited_clients.h"
 #include "common/api/read/result_stream.h"
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/query/export/export.h"
 #include "common/query/inspect.h"
 #include "common/query/sql/samples_table.h"

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "common/base/background_thread.h"
+#include "common/base/os/background_thread.h"
 #include "common/base/telemetry/log.h"
 
 namespace dunlin::api {

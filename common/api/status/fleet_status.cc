@@ -6,8 +6,8 @@
 
 #include "common/api/status/node_state.h"
 #include "common/api/status/problems.h"
-#include "common/base/json.h"
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/json.h"
 
 namespace dunlin::api {
 

@@ -1,9 +1,9 @@
 #include "common/api/status/problems.h"
 
 #include "common/api/status/node_state.h"
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/replication/peers/micro_peer.h"
 

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/node/node_view.h"
 
 namespace dunlin::api {

@@ -3,9 +3,9 @@
 #include <filesystem>
 
 #include "common/base/data_files.h"
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/series/corrections/corrector.h"
 #include "common/storage/sandbox/views.h"
 

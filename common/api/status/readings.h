@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/base/telemetry/metrics_page.h"
 #include "common/query/query.h"
 

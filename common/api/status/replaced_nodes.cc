@@ -6,7 +6,7 @@
 #include "common/api/status/problems.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/query.h"
 #include "common/series/metadata.h"
 

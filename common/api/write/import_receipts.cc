@@ -3,7 +3,7 @@
 #include <sstream>
 
 #include "common/base/sha256.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/series/corrections/correction.h"
 #include "common/storage/history/history.h"
 #include "common/storage/meta.h"

@@ -3,7 +3,7 @@
 #include <optional>
 #include <string>
 
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "dunlin/result.h"
 
 // A node keeps receipts for the last 10,000 batches of imports, so that an import can resume. They

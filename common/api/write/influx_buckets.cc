@@ -2,9 +2,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
 #include "common/base/sha256.h"
-#include "common/base/text.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
 #include "common/http/json_text.h"
 
 namespace dunlin::api {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/sha256.h"
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "common/feature/appender.h"
 #include "common/formats/gunzip.h"
 #include "common/formats/line_protocol.h"

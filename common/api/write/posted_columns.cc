@@ -4,7 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "common/core/log/points.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"

@@ -2,7 +2,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/feature/appender.h"
 
 // The form of POST /v1/readings with "stream", "columns" and "rows".

@@ -2,10 +2,10 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/base/dated_ahead.h"
-#include "common/base/problem_table.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem_table.h"
+#include "common/base/text/text.h"
+#include "common/base/time/dated_ahead.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/formats/field_spec.h"
 #include "common/http/deferred.h"

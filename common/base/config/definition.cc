@@ -4,7 +4,7 @@
 #include <cctype>
 #include <cstdio>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::config {
 

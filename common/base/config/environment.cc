@@ -1,12 +1,12 @@
 #include <algorithm>
 #include <cctype>
 
-#include "common/base/child_program.h"
 #include "common/base/config/definition.h"
 #include "common/base/config/nearest.h"
 #include "common/base/config/table.h"
 #include "common/base/config/tree.h"
-#include "common/base/text.h"
+#include "common/base/os/child_program.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::config {
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/config/tree.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::config {
 

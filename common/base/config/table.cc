@@ -10,8 +10,8 @@
 
 #include "common/base/config/nearest.h"
 #include "common/base/config/tree.h"
-#include "common/base/text.h"
-#include "common/base/units.h"
+#include "common/base/text/text.h"
+#include "common/base/text/units.h"
 
 namespace dunlin::config {
 

@@ -13,8 +13,8 @@
 #include <mutex>
 #include <utility>
 
-#include "common/base/utf8.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/utf8.h"
+#include "common/base/time/wall_clock.h"
 #include "dunlin/bytes.h"
 
 namespace dunlin::telemetry {

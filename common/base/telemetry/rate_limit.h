@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 
 namespace dunlin {
 

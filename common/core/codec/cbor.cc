@@ -8,7 +8,7 @@
 
 #include "common/base/big_endian.h"
 #include "common/base/check.h"
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/core/codec/wrapping.h"
 
 namespace dunlin {

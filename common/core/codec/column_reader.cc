@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/int_column.h"
 #include "common/core/codec/wrapping.h"

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/bytes.h"
 
 namespace dunlin {

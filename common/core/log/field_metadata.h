@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "dunlin/stream.h"
 
 // The rules for the kind, label and states of a field.

@@ -4,7 +4,7 @@
 #include <optional>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/signer.h"

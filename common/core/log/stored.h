@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/segment.h"

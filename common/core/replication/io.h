@@ -7,7 +7,7 @@
 #include <variant>
 #include <vector>
 
-#include "common/base/node_clock.h"
+#include "common/base/time/node_clock.h"
 #include "common/core/log/stored.h"
 #include "common/core/replication/messages.h"
 #include "common/core/replication/receive/prepared.h"

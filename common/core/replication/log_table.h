@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/log_state.h"
 
 namespace dunlin::replication {

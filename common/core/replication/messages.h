@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/digest_trie.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/interval_set.h"

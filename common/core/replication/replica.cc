@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/replication/peers/micro_peer.h"
 #include "common/core/replication/repair/former_logs.h"
 

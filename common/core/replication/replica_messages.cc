@@ -1,7 +1,7 @@
 // The part of Replica that handles peers' messages and controls access to logs.
 #include <algorithm>
 
-#include "common/base/backoff.h"
+#include "common/base/time/backoff.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/repeat_marks.h"

@@ -3,7 +3,7 @@
 #include <map>
 #include <string>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/replication/messages.h"
 
 namespace dunlin::replication {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"
 #include "common/core/replication/link/link_status.h"

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 
 namespace dunlin::replication {
 

@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::update {
 

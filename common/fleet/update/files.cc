@@ -8,8 +8,8 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::update {
 

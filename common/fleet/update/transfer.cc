@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/backoff.h"
+#include "common/base/time/backoff.h"
 #include "common/core/codec/cbor.h"
 
 namespace dunlin::update {

@@ -8,9 +8,9 @@
 #include <cerrno>
 #include <functional>
 
-#include "common/base/child_program.h"
-#include "common/base/files.h"
-#include "common/base/problem.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem.h"
 #include "common/formats/text.h"
 #include "common/inputs/input.h"
 #include "common/inputs/intake.h"

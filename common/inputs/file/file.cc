@@ -11,10 +11,10 @@
 #include <map>
 #include <tuple>
 
-#include "common/base/files.h"
-#include "common/base/stop_event.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/os/stop_event.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/formats/csv_reader.h"
 #include "common/formats/text.h"
 #include "common/inputs/intake.h"

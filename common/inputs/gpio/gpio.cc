@@ -5,7 +5,7 @@
 
 #include <cerrno>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/formats/field_spec.h"
 #include "common/inputs/schedule.h"
 #include "common/inputs/steps.h"

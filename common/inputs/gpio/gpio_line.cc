@@ -8,7 +8,7 @@
 
 #include <cerrno>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/formats/number.h"
 #include "common/inputs/format_names.h"
 

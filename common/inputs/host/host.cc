@@ -6,8 +6,8 @@
 #include <optional>
 #include <sstream>
 
-#include "common/base/files.h"
-#include "common/base/utf8.h"
+#include "common/base/os/files.h"
+#include "common/base/text/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/number.h"

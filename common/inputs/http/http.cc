@@ -1,6 +1,6 @@
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 #include "common/base/sha256.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/http/sensor_port.h"
 #include "common/inputs/intake.h"
 #include "common/inputs/recent_messages.h"

@@ -11,7 +11,7 @@
 
 #include "common/base/config/definition.h"
 #include "common/base/owned.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/formats/text.h"
 #include "common/http/poller_mark.h"
 

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/client/node_client.h"
 #include "common/inputs/waiter.h"
 

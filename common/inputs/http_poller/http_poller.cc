@@ -6,7 +6,7 @@
 #include <map>
 
 #include "common/base/config/definition.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/http/poller_mark.h"
 #include "common/inputs/field_map.h"
 #include "common/inputs/http_poller/http_get.h"

@@ -11,8 +11,8 @@
 #include <set>
 #include <utility>
 
-#include "common/base/backoff.h"
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
+#include "common/base/time/backoff.h"
 #include "common/core/log/limits.h"
 #include "common/formats/number.h"
 #include "common/inputs/input.h"

@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <map>
 
-#include "common/base/backoff.h"
+#include "common/base/time/backoff.h"
 
 namespace dunlin::inputs {
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/inputs/modbus/modbus_frames.h"
 #include "common/inputs/serial_port.h"
 #include "common/inputs/waiter.h"

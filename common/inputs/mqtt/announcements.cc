@@ -4,8 +4,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "common/base/json.h"
-#include "common/base/text.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
 #include "common/daemon/broker_access.h"
 #include "common/formats/field_spec.h"
 #include "common/inputs/format_names.h"

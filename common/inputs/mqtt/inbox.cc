@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <map>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/varint.h"
 

@@ -10,11 +10,11 @@
 #include <set>
 #include <sstream>
 
-#include "common/base/backoff.h"
 #include "common/base/data_files.h"
 #include "common/base/sha256.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
+#include "common/base/time/backoff.h"
 #include "common/daemon/broker_access.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/number.h"

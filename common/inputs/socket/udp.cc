@@ -10,9 +10,9 @@
 #include <cstring>
 #include <optional>
 
-#include "common/base/files.h"
-#include "common/base/host_port.h"
-#include "common/base/stop_event.h"
+#include "common/base/net/host_port.h"
+#include "common/base/os/files.h"
+#include "common/base/os/stop_event.h"
 #include "common/inputs/recent_messages.h"
 #include "common/inputs/schedule.h"
 

@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::group {
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "dunlin/result.h"
 
 namespace dunlin::group {

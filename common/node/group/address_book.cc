@@ -6,7 +6,7 @@
 #include <cstring>
 #include <thread>
 
-#include "common/base/backoff.h"
+#include "common/base/time/backoff.h"
 
 namespace dunlin::group {
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "common/base/host_port.h"
-#include "common/base/time.h"
+#include "common/base/net/host_port.h"
+#include "common/base/time/time.h"
 #include "common/node/group/frames.h"
 
 namespace dunlin::group {

@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "common/base/data_files.h"
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
 #include "common/base/sha256.h"
 #include "common/security/private_file.h"
 

@@ -1,6 +1,6 @@
 #include "common/node/group/discovery.h"
 
-#include "common/base/interfaces.h"
+#include "common/base/net/interfaces.h"
 #include "common/security/keys.h"
 
 namespace dunlin::group {

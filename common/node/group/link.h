@@ -3,7 +3,7 @@
 #include <deque>
 #include <memory>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/node/group/secure_socket.h"
 
 namespace dunlin::group {

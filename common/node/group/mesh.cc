@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <map>
 
-#include "common/base/backoff.h"
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/backoff.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/admission.h"
 #include "common/core/replication/envelope.h"
 #include "common/node/topics.h"

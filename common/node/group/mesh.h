@@ -5,7 +5,7 @@
 #include <mutex>
 #include <thread>
 
-#include "common/base/token_bucket.h"
+#include "common/base/time/token_bucket.h"
 #include "common/node/group/address_book.h"
 #include "common/node/group/discovery.h"
 #include "common/node/group/link.h"

@@ -3,10 +3,10 @@
 #include <charconv>
 
 #include "common/base/config/nearest.h"
-#include "common/base/json.h"
-#include "common/base/text.h"
-#include "common/base/time_parser.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/time_parser.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/query/aggregate_scan.h"
 #include "common/query/export/spreadsheet.h"

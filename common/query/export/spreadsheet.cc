@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/query/computed.h"

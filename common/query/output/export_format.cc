@@ -8,8 +8,8 @@
 #include <cmath>
 
 #include "common/base/check.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 
 namespace dunlin::query {

@@ -3,7 +3,7 @@
 #include <map>
 #include <optional>
 
-#include "common/base/time_zone.h"
+#include "common/base/time/time_zone.h"
 #include "common/query/output/format_table.h"
 #include "dunlin/stream.h"
 

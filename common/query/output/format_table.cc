@@ -7,9 +7,9 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "common/base/text.h"
-#include "common/base/time_text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
+#include "common/base/time/time_text.h"
 
 namespace dunlin::query {
 

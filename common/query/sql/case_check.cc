@@ -1,6 +1,6 @@
 #include "common/query/sql/case_check.h"
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/query/sql/samples_table.h"
 
 namespace dunlin::query {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/query/computed.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/metadata.h"

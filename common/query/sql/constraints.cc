@@ -4,7 +4,7 @@
 #include <cmath>
 #include <limits>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::query {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <tuple>
 
-#include "common/base/dated_ahead.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/dated_ahead.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/query/computed.h"
 #include "common/query/sql/constraints.h"

@@ -4,8 +4,8 @@
 #include <cctype>
 #include <charconv>
 
-#include "common/base/text.h"
-#include "common/base/time_zone.h"
+#include "common/base/text/text.h"
+#include "common/base/time/time_zone.h"
 #include "common/series/datum.h"
 #include "common/series/time_functions.h"
 

@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/repeat_marks.h"
 #include "common/query/aggregate_scan.h"

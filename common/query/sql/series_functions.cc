@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/aggregate_scan.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/series/selector.h"
 #include "common/storage/sandbox/sql_words.h"
 

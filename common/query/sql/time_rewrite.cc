@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <deque>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/query/sql/column_types.h"
 #include "common/series/datum.h"
 #include "common/series/time_functions.h"

@@ -5,7 +5,7 @@
 #include <cmath>
 #include <set>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/series/time_functions.h"
 #include "common/storage/sandbox/sql_words.h"
 

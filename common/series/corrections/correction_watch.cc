@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/base/data_files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/codec/table_ops.h"
 #include "common/series/corrections/correction.h"

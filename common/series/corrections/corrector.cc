@@ -6,7 +6,7 @@
 #include <mutex>
 #include <set>
 
-#include "common/base/problem.h"
+#include "common/base/problems/problem.h"
 #include "common/base/telemetry/log.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/moved_lineage.h"

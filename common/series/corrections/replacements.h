@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::series {

@@ -5,7 +5,7 @@
 #include <mutex>
 #include <utility>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/series/catalog.h"
 #include "common/series/follow/rebuilt_entries.h"

@@ -6,7 +6,7 @@
 #include <set>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/entry.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/corrections/replacements.h"

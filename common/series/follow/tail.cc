@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/dated_ahead.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/dated_ahead.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/summary_stream.h"

@@ -3,7 +3,7 @@
 #include <cmath>
 #include <numeric>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::series {

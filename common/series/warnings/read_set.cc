@@ -1,7 +1,7 @@
 #include "common/series/warnings/read_set.h"
 
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/series/rollups/expired_time.h"
 
 namespace dunlin::series {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "common/base/sha256.h"
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"

@@ -4,7 +4,7 @@
 #include <map>
 #include <sstream>
 
-#include "common/base/node_clock.h"
+#include "common/base/time/node_clock.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 

@@ -4,7 +4,7 @@
 #include <optional>
 #include <set>
 
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"
 #include "common/storage/sqlite.h"

@@ -10,7 +10,7 @@
 #include <chrono>
 #include <utility>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/varint.h"
 

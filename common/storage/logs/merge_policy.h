@@ -7,7 +7,7 @@
 #include <span>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/segment.h"
 
 namespace dunlin::storage {

@@ -10,10 +10,10 @@
 #include <fstream>
 #include <tuple>
 
-#include "common/base/files.h"
-#include "common/base/private_paths.h"
-#include "common/base/stop_event.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/os/private_paths.h"
+#include "common/base/os/stop_event.h"
+#include "common/base/time/wall_clock.h"
 #include "common/storage/history/history.h"
 #include "common/storage/logs/log_store.h"
 #include "common/storage/logs/schema.h"

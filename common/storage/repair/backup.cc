@@ -7,9 +7,9 @@
 #include <functional>
 
 #include "common/base/data_files.h"
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
-#include "common/base/private_paths.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
+#include "common/base/os/private_paths.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history/history.h"
 #include "common/storage/logs/log_store.h"

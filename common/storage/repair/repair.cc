@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "common/base/private_paths.h"
+#include "common/base/os/private_paths.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history/history.h"
 

@@ -1,6 +1,6 @@
 #include <set>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/checksum.h"
 #include "common/storage/history/history.h"
 #include "common/storage/repair/remains.h"

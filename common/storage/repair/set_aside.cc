@@ -7,7 +7,7 @@
 #include <mutex>
 #include <set>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/request_budget.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/storage/sandbox/heap_watch.h"
 #include "common/storage/sandbox/slow_functions.h"
 

@@ -7,7 +7,7 @@
 #include <span>
 
 #include "common/base/owned.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/storage/sandbox/regexp.h"
 
 namespace dunlin::storage {

@@ -1,6 +1,6 @@
 #include "common/storage/sandbox/sql_words.h"
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::storage {
 

@@ -1,6 +1,6 @@
 #include "common/storage/sandbox/views.h"
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::storage {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "common/base/data_files.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/security/bundle.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"

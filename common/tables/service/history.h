@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/base/shared_tables.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 
 namespace dunlin::tables {
 

@@ -5,7 +5,7 @@
 #include <mutex>
 #include <string>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 
 namespace dunlin::tables {
 

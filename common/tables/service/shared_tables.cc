@@ -5,7 +5,7 @@
 #include <thread>
 
 #include "common/base/data_files.h"
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/query/query.h"
 #include "common/series/warnings/read_set.h"
 #include "common/tables/service/change_reader.h"

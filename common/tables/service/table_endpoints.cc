@@ -2,9 +2,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
-#include "common/base/text.h"
-#include "common/base/time_parser.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/time_parser.h"
 #include "common/query/output/format_table.h"
 #include "common/query/sql/statement.h"
 #include "common/tables/service/event_thread.h"

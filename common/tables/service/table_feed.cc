@@ -1,6 +1,6 @@
 #include "common/tables/service/table_feed.h"
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/core/log/limits.h"
 #include "common/query/query.h"

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "common/base/data_files.h"
-#include "common/base/problem.h"
-#include "common/base/wall_clock.h"
+#include "common/base/problems/problem.h"
+#include "common/base/time/wall_clock.h"
 #include "common/security/keys.h"
 #include "common/tables/service/table_logs.h"
 #include "common/tables/tables.h"

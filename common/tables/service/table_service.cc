@@ -1,10 +1,10 @@
 #include "common/tables/service/table_service.h"
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/message.h"
 #include "common/query/sql/statement.h"
 #include "common/tables/service/recent_authors.h"

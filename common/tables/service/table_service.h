@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "common/base/telemetry/rate_limit.h"
-#include "common/base/token_bucket.h"
+#include "common/base/time/token_bucket.h"
 #include "common/node/change_log.h"
 #include "common/tables/service/agreement.h"
 #include "common/tables/service/event_thread.h"

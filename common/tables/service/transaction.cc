@@ -1,7 +1,7 @@
 #include "common/tables/service/transaction.h"
 
 #include "common/base/request_budget.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/sql/statement.h"
 
 namespace dunlin::tables {

@@ -6,7 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/config/table.h"
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::grafana {
 

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <limits>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/sha256.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "common/base/data_files.h"
-#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/utf8.h"
+#include "common/base/text/json.h"
+#include "common/base/text/utf8.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/limits.h"
 #include "common/http/json_text.h"

@@ -3,8 +3,8 @@
 #include <fstream>
 #include <set>
 
-#include "common/base/files.h"
-#include "common/base/text.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::server {
 

@@ -4,9 +4,9 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
-#include "common/base/private_paths.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/private_paths.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "common/client/remote_node.h"
 #include "common/http/json_text.h"
 #include "common/security/keys.h"

@@ -15,10 +15,10 @@
 #include <tuple>
 
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/private_paths.h"
+#include "common/base/os/files.h"
+#include "common/base/os/private_paths.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/base/version.h"
 #include "common/core/log/limits.h"
 #include "common/node/topics.h"

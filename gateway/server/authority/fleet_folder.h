@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/security/bundle.h"
 #include "dunlin/transport.h"
 #include "gateway/server/authority/authority_log.h"

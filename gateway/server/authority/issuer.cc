@@ -6,12 +6,12 @@
 #include <optional>
 
 #include "common/base/data_files.h"
-#include "common/base/host_port.h"
-#include "common/base/json.h"
+#include "common/base/net/host_port.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/units.h"
-#include "common/base/utf8.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/units.h"
+#include "common/base/text/utf8.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/json_text.h"
 #include "gateway/server/authority/card_copy.h"
 #include "gateway/server/authority/further_server.h"

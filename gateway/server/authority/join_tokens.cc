@@ -4,10 +4,10 @@
 #include <cctype>
 #include <nlohmann/json.hpp>
 
-#include "common/base/files.h"
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 #include "common/base/offer.h"
-#include "common/base/text.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
 #include "common/node/topics.h"
 
 namespace dunlin::server {

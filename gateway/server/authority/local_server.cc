@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/base/files.h"
-#include "common/base/host_port.h"
-#include "common/base/json.h"
+#include "common/base/net/host_port.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/security/private_file.h"
 

@@ -2,7 +2,7 @@
 
 #include <sys/stat.h>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::server {
 

@@ -6,9 +6,9 @@
 #include <map>
 
 #include "agent/micro/dunlin_micro.h"
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 #include "common/base/sha256.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/codec/cbor.h"
 #include "common/node/transport/mqtt/broker_url.h"
 

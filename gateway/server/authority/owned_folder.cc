@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::server {
 

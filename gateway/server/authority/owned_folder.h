@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "dunlin/result.h"
 
 namespace dunlin::server {

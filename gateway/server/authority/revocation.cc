@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/log/limits.h"
 #include "common/http/json_text.h"
 

@@ -7,10 +7,10 @@
 #include <filesystem>
 #include <utility>
 
-#include "common/base/host_port.h"
-#include "common/base/json.h"
+#include "common/base/net/host_port.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/wall_clock.h"
 #include "common/http/server.h"
 #include "common/node/local_socket.h"
 #include "gateway/server/authority/further_server.h"

@@ -15,7 +15,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 #include "common/daemon/broker_access.h"
 #include "common/fleet/question.h"
 #include "common/fleet/update/transfer.h"

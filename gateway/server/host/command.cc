@@ -12,8 +12,8 @@
 #include <memory>
 #include <sstream>
 
-#include "common/base/child_program.h"
-#include "common/base/files.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
 
 namespace dunlin::host {
 

@@ -10,7 +10,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/sha256.h"
 #include "dunlin/bytes.h"
 

@@ -18,11 +18,11 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/base/background_thread.h"
-#include "common/base/child_program.h"
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/problem.h"
+#include "common/base/os/background_thread.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
+#include "common/base/problems/problem.h"
 #include "common/base/sha256.h"
 #include "common/daemon/backup_request.h"
 #include "common/daemon/node_config.h"

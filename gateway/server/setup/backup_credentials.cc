@@ -10,9 +10,9 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/json.h"
-#include "common/base/text.h"
+#include "common/base/os/files.h"
+#include "common/base/text/json.h"
+#include "common/base/text/text.h"
 #include "common/fleet/restore_times.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"

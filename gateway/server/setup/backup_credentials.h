@@ -3,7 +3,7 @@
 #include <filesystem>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 // Keeps a restore from undoing a revocation (docs/internals/servers.md, "Credentials in backups").

@@ -8,7 +8,7 @@
 #include <cstdio>
 #include <functional>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/security/private_file.h"
 #include "common/storage/page_checksums.h"
 #include "common/storage/repair/backup.h"

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <set>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/telemetry/log.h"
 #include "common/daemon/backup_request.h"
 #include "common/storage/repair/backup.h"

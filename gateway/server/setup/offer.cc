@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <map>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/security/private_file.h"
 #include "gateway/server/host/command.h"
 #include "gateway/server/host/files.h"

@@ -11,10 +11,10 @@
 #include <functional>
 
 #include "common/base/data_files.h"
-#include "common/base/files.h"
-#include "common/base/host_port.h"
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/net/host_port.h"
+#include "common/base/os/files.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/client/local_transport.h"
 #include "common/client/remote_node.h"
 #include "common/daemon/backup_request.h"

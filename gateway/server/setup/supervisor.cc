@@ -10,10 +10,10 @@
 
 #include <cstdio>
 
-#include "common/base/backoff.h"
-#include "common/base/child_program.h"
-#include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
+#include "common/base/time/backoff.h"
+#include "common/base/time/wall_clock.h"
 
 namespace dunlin::server {
 

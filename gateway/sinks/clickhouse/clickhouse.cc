@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <fstream>
 
-#include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 #include "common/query/output/format_table.h"
 #include "gateway/remote_server.h"
 #include "gateway/sinks/clickhouse/cursors.h"

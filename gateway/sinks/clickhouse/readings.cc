@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <future>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/series/rollups/totals.h"
 #include "gateway/sinks/clickhouse/cursors.h"

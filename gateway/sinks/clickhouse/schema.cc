@@ -4,7 +4,7 @@
 #include <cctype>
 
 #include "common/base/telemetry/log.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "gateway/sinks/batch.h"
 
 namespace dunlin::gateway::clickhouse {

@@ -11,10 +11,10 @@
 #include <sstream>
 #include <thread>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/files.h"
-#include "common/base/private_paths.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/os/files.h"
+#include "common/base/os/private_paths.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/update/files.h"
 #include "common/query/output/export_format.h"
 #include "common/series/rollups/totals.h"

@@ -6,10 +6,10 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
-#include "common/base/dated_ahead.h"
-#include "common/base/json.h"
 #include "common/base/sha256.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/json.h"
+#include "common/base/time/dated_ahead.h"
+#include "common/base/time/wall_clock.h"
 #include "common/daemon/broker_access.h"
 #include "common/node/process_clock.h"
 #include "common/security/keys.h"

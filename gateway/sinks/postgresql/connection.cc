@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 
 namespace dunlin::gateway {
 

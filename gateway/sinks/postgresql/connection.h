@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "common/base/stop_event.h"
-#include "common/base/time.h"
+#include "common/base/os/stop_event.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 namespace dunlin::gateway {

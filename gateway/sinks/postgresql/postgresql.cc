@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <sstream>
 
-#include "common/base/host_port.h"
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/net/host_port.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 #include "common/storage/row_values.h"

@@ -4,7 +4,7 @@
 #include <cstdlib>
 
 #include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 
 namespace dunlin::gateway {

@@ -1,7 +1,7 @@
 // The output that speaks Prometheus's remote write protocol (docs/reference/sinks.md).
 #include <algorithm>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "gateway/remote_server.h"
 #include "gateway/sinks/output.h"
 #include "gateway/sinks/prometheus/markers.h"

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
-#include "common/base/json.h"
+#include "common/base/text/json.h"
 #include "gateway/remote_server.h"
 #include "gateway/sinks/output.h"
 

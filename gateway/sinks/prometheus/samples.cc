@@ -6,7 +6,7 @@
 #include <bit>
 #include <cmath>
 
-#include "common/base/utf8.h"
+#include "common/base/text/utf8.h"
 #include "common/core/codec/varint.h"
 #include "common/query/output/format_table.h"
 #include "common/series/rollups/totals.h"

@@ -4,7 +4,7 @@
 #include "cli/image/disk.h"
 #include "cli/image/inspect.h"
 #include "common/base/random.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {

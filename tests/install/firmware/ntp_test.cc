@@ -14,7 +14,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/install/firmware/firmware.h"
 #include "tests/support/as_root.h"
 

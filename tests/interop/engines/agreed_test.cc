@@ -5,7 +5,7 @@
 #include <regex>
 #include <thread>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/base/shared_tables.h"
 #include "tests/interop/engines/agreed_fleet.h"
 #include "tests/support/certificates.h"

@@ -3,7 +3,7 @@
 
 #include <regex>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "tests/support/eventually.h"
 #include "tests/support/lone_gateway.h"
 

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "tests/interop/engines/fed_by_gateway.h"
 
 namespace dunlin::test {

@@ -2,7 +2,7 @@
 
 #include <gmock/gmock.h>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/interop/engines/feeding.h"
 
 namespace dunlin::test {

@@ -1,7 +1,7 @@
 #include <fcntl.h>
 #include <sys/file.h>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "tests/interop/engines/fed_by_gateway.h"
 #include "tests/support/small_disk.h"
 #include "tests/support/snapshot.h"

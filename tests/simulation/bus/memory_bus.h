@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "common/base/random.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/transport.h"
 #include "tests/simulation/bus/filter_trie.h"
 

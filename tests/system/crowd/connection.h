@@ -2,7 +2,7 @@
 
 #include <openssl/ssl.h>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/base/owned.h"
 #include "common/security/bundle.h"
 #include "dunlin/transport.h"

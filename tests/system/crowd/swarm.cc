@@ -11,9 +11,9 @@
 #include <iostream>
 
 #include "common/base/check.h"
-#include "common/base/files.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 #include "common/base/version.h"
-#include "common/base/wall_clock.h"
 #include "common/fleet/alert_report.h"
 #include "common/fleet/desired_state.h"
 #include "common/node/node.h"

@@ -7,7 +7,7 @@
 
 #include <fstream>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 #include "tests/system/integration/desk.h"

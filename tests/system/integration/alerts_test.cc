@@ -5,7 +5,7 @@
 
 #include <fstream>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/support/lone_gateway.h"
 #include "tests/system/integration/desk.h"
 #include "tests/system/integration/receivers.h"

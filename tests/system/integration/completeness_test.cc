@@ -3,8 +3,8 @@
 
 #include <future>
 
-#include "common/base/text.h"
-#include "common/base/wall_clock.h"
+#include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/client/node_client.h"
 #include "dunlin/database.h"
 #include "tests/support/warnings.h"

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/client/node_client.h"
 #include "tests/support/faketime.h"
 #include "tests/system/integration/desk.h"

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "tests/support/modbus_slave.h"
 #include "tests/system/integration/desk.h"
 

@@ -10,8 +10,8 @@
 #include <fstream>
 #include <thread>
 
-#include "common/base/files.h"
-#include "common/base/local_user.h"
+#include "common/base/os/files.h"
+#include "common/base/os/local_user.h"
 #include "common/client/node_client.h"
 #include "common/node/topics.h"
 #include "tests/support/eventually.h"

@@ -12,7 +12,7 @@
 #include <mutex>
 #include <thread>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "dunlin/transport.h"
 #include "tests/support/certificates.h"
 #include "tests/support/eventually.h"

@@ -4,7 +4,7 @@
 #include <fstream>
 
 #include "common/api/status/replaced_nodes.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/inputs/silent_series.h"
 #include "tests/support/lone_gateway.h"
 #include "tests/system/integration/desk.h"

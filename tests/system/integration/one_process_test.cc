@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 #include "tests/support/lone_gateway.h"

@@ -3,7 +3,7 @@
 // check: medium -- Replace.ANewBoard*
 #include <gmock/gmock.h>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/system/integration/desk.h"
 #include "tests/system/integration/receivers.h"
 

@@ -5,7 +5,7 @@
 
 #include <filesystem>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/client/node_client.h"
 #include "tests/support/lone_gateway.h"
 #include "tests/system/integration/desk.h"

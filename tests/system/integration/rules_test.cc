@@ -5,8 +5,8 @@
 
 #include <filesystem>
 
-#include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/support/faketime.h"
 #include "tests/system/integration/desk.h"
 #include "tests/system/integration/receivers.h"

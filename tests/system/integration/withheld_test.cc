@@ -6,7 +6,7 @@
 #include <filesystem>
 
 #include "common/base/random.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/system/integration/desk.h"
 
 namespace dunlin {

@@ -4,7 +4,7 @@
 #include <atomic>
 #include <thread>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/support/corrections.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"

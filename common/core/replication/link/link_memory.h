@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <map>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"
 #include "dunlin/bytes.h"

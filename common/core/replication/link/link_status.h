@@ -4,7 +4,7 @@
 #include <map>
 #include <optional>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"
 

@@ -4,7 +4,7 @@
 #include <optional>
 #include <vector>
 
-#include "common/base/backoff.h"
+#include "common/base/time/backoff.h"
 #include "common/core/replication/link/summariser.h"
 #include "common/core/replication/send/responder.h"
 

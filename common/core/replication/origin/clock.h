@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/core/log/entry.h"
 
 namespace dunlin::replication {

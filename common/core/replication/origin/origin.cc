@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/backoff.h"
 #include "common/base/check.h"
+#include "common/base/time/backoff.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/moved_lineage.h"

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "common/base/time_span.h"
+#include "common/base/time/time_span.h"
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"

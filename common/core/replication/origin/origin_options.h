@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "dunlin/overflow.h"
 
 namespace dunlin::replication {

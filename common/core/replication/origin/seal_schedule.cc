@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "common/base/backoff.h"
+#include "common/base/time/backoff.h"
 
 namespace dunlin::replication {
 

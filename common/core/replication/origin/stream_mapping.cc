@@ -4,8 +4,8 @@
 #include <array>
 #include <set>
 
-#include "common/base/text.h"
-#include "common/base/utf8.h"
+#include "common/base/text/text.h"
+#include "common/base/text/utf8.h"
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/field_metadata.h"

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/replication/peers/peers.h"
 
 namespace dunlin::replication {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/token_bucket.h"
+#include "common/base/time/token_bucket.h"
 #include "common/core/replication/io.h"
 #include "common/core/replication/peers/clone_detector.h"
 #include "common/core/replication/receive/interest.h"

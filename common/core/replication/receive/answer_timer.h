@@ -3,7 +3,7 @@
 #include <array>
 
 #include "common/base/random.h"
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 
 namespace dunlin::replication {
 

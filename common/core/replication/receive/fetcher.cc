@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cstring>
 
-#include "common/base/backoff.h"
 #include "common/base/check.h"
+#include "common/base/time/backoff.h"
 #include "common/core/log/limits.h"
 #include "common/core/replication/peers/micro_peer.h"
 

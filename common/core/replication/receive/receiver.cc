@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"

@@ -4,7 +4,7 @@
 #include <optional>
 #include <set>
 
-#include "common/base/token_bucket.h"
+#include "common/base/time/token_bucket.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/replication/receive/ack_schedule.h"
 #include "common/core/replication/receive/fetcher.h"

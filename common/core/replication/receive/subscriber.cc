@@ -1,6 +1,6 @@
 #include "common/core/replication/receive/subscriber.h"
 
-#include "common/base/backoff.h"
+#include "common/base/time/backoff.h"
 #include "common/core/replication/repair/former_logs.h"
 
 namespace dunlin::replication {

@@ -2,7 +2,7 @@
 
 #include <map>
 
-#include "common/base/token_bucket.h"
+#include "common/base/time/token_bucket.h"
 #include "common/core/replication/context.h"
 
 namespace dunlin::replication {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/base/backoff.h"
+#include "common/base/time/backoff.h"
 
 namespace dunlin::replication {
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/base/backoff.h"
 #include "common/base/check.h"
+#include "common/base/time/backoff.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 #include "common/core/replication/repair/former_logs.h"

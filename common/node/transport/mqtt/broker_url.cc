@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/host_port.h"
+#include "common/base/net/host_port.h"
 
 namespace dunlin {
 

@@ -12,8 +12,8 @@
 #include <cerrno>
 #include <cstring>
 
+#include "common/base/os/stop_event.h"
 #include "common/base/owned.h"
-#include "common/base/stop_event.h"
 #include "common/node/transport/mqtt/broker_role.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/node/transport/reasons.h"

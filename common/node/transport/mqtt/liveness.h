@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/node/transport/mqtt/tcp_sockets.h"
 
 namespace dunlin {

@@ -7,8 +7,8 @@
 #include <thread>
 #include <utility>
 
-#include "common/base/child_program.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/child_program.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/transport/mqtt/broker_role.h"
 #include "common/node/transport/mqtt/diagnosis.h"
 #include "common/node/transport/mqtt/liveness.h"

@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/node/transport/mqtt/link_meter.h"
 #include "common/node/transport/mqtt/proxy.h"

@@ -4,7 +4,7 @@
 #include <chrono>
 #include <utility>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/transport/mqtt/diagnosis.h"
 #include "common/node/transport/mqtt/mqtt_session.h"
 #include "common/node/transport/mqtt/reconnect_delay.h"

@@ -9,7 +9,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time/time.h"
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/node/transport/mqtt/link_meter.h"
 #include "dunlin/transport.h"

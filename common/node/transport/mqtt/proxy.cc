@@ -11,11 +11,11 @@
 #include <cerrno>
 #include <mutex>
 
-#include "common/base/child_program.h"
-#include "common/base/files.h"
-#include "common/base/interfaces.h"
+#include "common/base/net/interfaces.h"
+#include "common/base/os/child_program.h"
+#include "common/base/os/files.h"
 #include "common/base/owned.h"
-#include "common/base/text.h"
+#include "common/base/text/text.h"
 #include "dunlin/bytes.h"
 
 namespace dunlin {

@@ -5,9 +5,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/host_port.h"
-#include "common/base/time.h"
+#include "common/base/net/host_port.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/time/time.h"
 #include "dunlin/result.h"
 
 // Chooses between a direct connection and a tunnel through an HTTP proxy. All functions are

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "common/base/backoff.h"
 #include "common/base/random.h"
-#include "common/base/time.h"
+#include "common/base/time/backoff.h"
+#include "common/base/time/time.h"
 
 namespace dunlin {
 

@@ -5,8 +5,8 @@
 #include <optional>
 #include <vector>
 
-#include "common/base/file_descriptor.h"
-#include "common/base/time.h"
+#include "common/base/os/file_descriptor.h"
+#include "common/base/time/time.h"
 
 namespace dunlin {
 

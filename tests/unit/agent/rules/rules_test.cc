@@ -1,6 +1,6 @@
 #include "agent/rules/rules.h"
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/fleet/alert_report.h"
 #include "common/security/private_file.h"
 #include "tests/support/eventually.h"

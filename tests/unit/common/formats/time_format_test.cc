@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/base/time_parser.h"
+#include "common/base/time/time_parser.h"
 
 namespace dunlin::formats {
 namespace {

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/inputs/attach.h"
 #include "common/inputs/sysfs.h"
 #include "tests/support/eventually.h"

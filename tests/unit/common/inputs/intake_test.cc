@@ -9,7 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "common/inputs/stdin/stdin.h"
 #include "dunlin/transport.h"
 #include "tests/support/eventually.h"

@@ -4,7 +4,7 @@
 
 #include <sstream>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/formats/time_format.h"
 
 namespace dunlin::inputs {

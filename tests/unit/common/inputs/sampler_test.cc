@@ -7,8 +7,8 @@
 
 #include <atomic>
 
-#include "common/base/files.h"
-#include "common/base/stop_event.h"
+#include "common/base/os/files.h"
+#include "common/base/os/stop_event.h"
 #include "common/core/log/points.h"
 #include "common/inputs/mixed_fields.h"
 #include "common/inputs/schedule.h"

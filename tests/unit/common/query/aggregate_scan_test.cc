@@ -10,7 +10,7 @@
 #include <sstream>
 
 #include "common/base/random.h"
-#include "common/base/time_parser.h"
+#include "common/base/time/time_parser.h"
 #include "common/query/query.h"
 #include "tests/support/compaction.h"
 #include "tests/support/warnings.h"

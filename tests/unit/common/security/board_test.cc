@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
 #include "tests/support/temp_dir.h"

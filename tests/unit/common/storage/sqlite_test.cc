@@ -6,7 +6,7 @@
 
 #include <filesystem>
 
-#include "common/base/file_descriptor.h"
+#include "common/base/os/file_descriptor.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::storage {

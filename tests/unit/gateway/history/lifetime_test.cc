@@ -9,8 +9,8 @@
 #include <fstream>
 #include <random>
 
-#include "common/base/dated_ahead.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/dated_ahead.h"
+#include "common/base/time/wall_clock.h"
 #include "gateway/corrections/correction_request.h"
 #include "gateway/history/copier.h"
 #include "gateway/history/scrubber.h"

@@ -2,7 +2,7 @@
 
 #include <gmock/gmock.h>
 
-#include "common/base/problem_table.h"
+#include "common/base/problems/problem_table.h"
 
 namespace dunlin::gateway {
 namespace {

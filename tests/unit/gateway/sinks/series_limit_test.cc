@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::gateway {

@@ -7,7 +7,7 @@
 #include <set>
 
 #include "common/api/auth/credential_endpoints.h"
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/security/certificate.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"

@@ -2,7 +2,7 @@
 
 #include <gmock/gmock.h>
 
-#include "common/base/files.h"
+#include "common/base/os/files.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::api {

@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/base/child_program.h"
+#include "common/base/os/child_program.h"
 #include "common/inputs/input.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_sink.h"

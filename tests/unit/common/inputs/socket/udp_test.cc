@@ -5,7 +5,7 @@
 
 #include <atomic>
 
-#include "common/base/stop_event.h"
+#include "common/base/os/stop_event.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_sink.h"
 #include "tests/support/udp_port.h"

@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/node/log_database.h"
 #include "common/node/node.h"
 #include "common/security/keys.h"

@@ -4,7 +4,7 @@
 
 #include <limits>
 
-#include "common/base/wall_clock.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/log/stream_quota.h"
 #include "common/query/output/format_table.h"
 #include "common/query/query.h"

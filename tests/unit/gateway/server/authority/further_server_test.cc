@@ -4,8 +4,8 @@
 
 #include <filesystem>
 
-#include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/os/files.h"
+#include "common/base/time/wall_clock.h"
 #include "gateway/server/authority/join_tokens.h"
 #include "gateway/server/authority/local_server.h"
 #include "tests/support/temp_dir.h"

@@ -4,7 +4,7 @@
 
 #include <cstdlib>
 
-#include "common/base/child_program.h"
+#include "common/base/os/child_program.h"
 
 namespace dunlin {
 namespace {
