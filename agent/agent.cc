@@ -20,9 +20,9 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/time/wall_clock.h"
 #include "common/base/version.h"
-#include "common/inputs/attach.h"
-#include "common/inputs/sampler.h"
-#include "common/inputs/trial.h"
+#include "common/inputs/hardware/attach.h"
+#include "common/inputs/sampling/sampler.h"
+#include "common/inputs/trial/trial.h"
 #include "common/node/node.h"
 #include "common/tables/service/table_service.h"
 

@@ -120,9 +120,9 @@ function(dunlin_library name)
   target_link_libraries(dunlin_${name} PUBLIC dunlin_options ${arg_DEPS} PRIVATE ${arg_PRIVATE_DEPS})
 endfunction()
 
-# dunlin_drivers(KIND VARIABLE NAME...) sets VARIABLE to the sources in the folders NAME. It also
+# dunlin_drivers(KIND VARIABLE FOLDER...) sets VARIABLE to the sources in the folders. It also
 # generates the header list.h of the current folder, whose macro DUNLIN_FOR_EACH_<KIND>(X) expands to
-# X(NAME) for each name.
+# X(NAME) for the last name in each path.
 function(dunlin_drivers kind variable)
   set(macro "#define DUNLIN_FOR_EACH_${kind}(X)")
   set(all)
@@ -132,6 +132,7 @@ function(dunlin_drivers kind variable)
       message(FATAL_ERROR "${CMAKE_CURRENT_SOURCE_DIR}/${name} has no source file")
     endif()
     list(APPEND all ${sources})
+    cmake_path(GET name FILENAME name)
     string(APPEND macro " X(${name})")
   endforeach()
   set(${variable} ${all} PARENT_SCOPE)

@@ -7,7 +7,7 @@
 #include "common/base/os/file_descriptor.h"
 #include "common/fleet/question.h"
 #include "common/fleet/report.h"
-#include "common/inputs/sampler.h"
+#include "common/inputs/sampling/sampler.h"
 #include "common/node/node.h"
 
 namespace dunlin::agent {

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "agent/manage/device.h"
-#include "common/inputs/answers.h"
+#include "common/inputs/trial/answers.h"
 
 namespace dunlin::agent {
 

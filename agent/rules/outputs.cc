@@ -1,7 +1,7 @@
 #include "agent/rules/outputs.h"
 
 #include "common/base/telemetry/log.h"
-#include "common/inputs/gpio/gpio_line.h"
+#include "common/inputs/drivers/gpio/gpio_line.h"
 
 namespace dunlin::agent {
 

@@ -6,7 +6,7 @@
 #include "common/base/config/nearest.h"
 #include "common/daemon/print_sql.h"
 #include "common/http/message.h"
-#include "common/inputs/settings_check.h"
+#include "common/inputs/settings/settings_check.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::cli {

@@ -5,8 +5,8 @@
 #include <filesystem>
 
 #include "agent/updater/boot_files.h"
-#include "common/inputs/attach.h"
-#include "common/inputs/chips.h"
+#include "common/inputs/hardware/attach.h"
+#include "common/inputs/hardware/chips.h"
 #include "gateway/server/host/command.h"
 #include "gateway/server/host/files.h"
 

@@ -1,5 +1,5 @@
-# The types of [[input]]. Each has a folder of this name (CONTRIBUTING.md, "Add an input").
-dunlin_drivers(INPUT drivers
+# The types of [[input]]. Each has a folder of this name in drivers/ (CONTRIBUTING.md, "Add an input").
+set(types
   csv
   exec
   file
@@ -19,6 +19,8 @@ dunlin_drivers(INPUT drivers
   thermal
   w1
 )
+list(TRANSFORM types PREPEND drivers/)
+dunlin_drivers(INPUT drivers ${types})
 
 # Embeds the files of presets/.
 file(GLOB preset_files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/common/inputs/presets/*.toml)
@@ -34,11 +36,16 @@ file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/common/inputs/presets.inc
 
 dunlin_library(inputs
   SOURCES
-    answers.cc attach.cc backlogs.cc chips.cc cleaned_input.cc database_gate.cc deadband.cc
-    delivered_inputs.cc field_map.cc intake.cc logins.cc machine.cc mixed_fields.cc name_pattern.cc
-    presets.cc reading_filter.cc reading_text.cc recent_messages.cc registry.cc sampler.cc schedule.cc
-    sensors.cc serial_port.cc settings_check.cc silent_series.cc steps.cc sysfs.cc trial.cc
-    unit_conversion.cc waiter.cc ${drivers}
+    intake.cc schedule.cc waiter.cc
+    cleaning/cleaned_input.cc cleaning/deadband.cc cleaning/field_map.cc cleaning/name_pattern.cc
+    cleaning/reading_filter.cc cleaning/recent_messages.cc cleaning/steps.cc cleaning/unit_conversion.cc
+    hardware/attach.cc hardware/chips.cc hardware/machine.cc hardware/sensors.cc hardware/serial_port.cc
+    hardware/sysfs.cc
+    sampling/backlogs.cc sampling/database_gate.cc sampling/delivered_inputs.cc sampling/mixed_fields.cc
+    sampling/sampler.cc sampling/silent_series.cc
+    settings/logins.cc settings/presets.cc settings/registry.cc settings/settings_check.cc
+    trial/answers.cc trial/reading_text.cc trial/trial.cc
+    ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
   PRIVATE_DEPS dunlin::http dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)
 # Each reading passes this part, also one from the HTTP API.

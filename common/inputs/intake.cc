@@ -11,7 +11,7 @@
 #include "common/base/time/dated_ahead.h"
 #include "common/base/time/wall_clock.h"
 #include "common/formats/text.h"
-#include "common/inputs/field_map.h"
+#include "common/inputs/cleaning/field_map.h"
 #include "common/inputs/schedule.h"
 
 namespace dunlin::inputs {

@@ -6,8 +6,9 @@
 
 namespace dunlin::gateway {
 
-// These two functions turn a node's answer (inputs/answers.h), which may be hostile, into that of
-// the HTTP API. `now` is when it arrived. An answer with the member `error` gives `unsupported`.
+// These two functions turn a node's answer (inputs/trial/answers.h), which may be hostile, into
+// that of the HTTP API. `now` is when it arrived. An answer with the member `error` gives
+// `unsupported`.
 Result<nlohmann::json> system_json(const std::string& answer, UtcMicros now);
 Result<nlohmann::json> test_json(const std::string& answer);
 

@@ -3,7 +3,7 @@
 #include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/fleet/input_settings.h"
-#include "common/inputs/attach.h"
+#include "common/inputs/hardware/attach.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::gateway {

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/daemon/node_config.h"
-#include "common/inputs/answers.h"
+#include "common/inputs/trial/answers.h"
 
 namespace dunlin::gateway {
 
@@ -25,7 +25,7 @@ class OwnInputs {
   // Changes the settings, and restarts the inputs that they change. If those of an input do not
   // fit the files, they become a problem, and the others apply.
   void desire(const fleet::Settings& settings);
-  // Tests an input with these settings, and passes the answer (inputs/answers.h) to `done`.
+  // Tests an input with these settings, and passes the answer (inputs/trial/answers.h) to `done`.
   void test(const std::string& name, const fleet::Settings& settings, Duration wait,
             std::function<void(const std::string&)> done);
 

@@ -13,7 +13,7 @@
 #include "common/fleet/input_settings.h"
 #include "common/fleet/link_commands.h"
 #include "common/fleet/micro_devices.h"
-#include "common/inputs/settings_check.h"
+#include "common/inputs/settings/settings_check.h"
 #include "common/query/query.h"
 #include "common/series/corrections/replacements.h"
 #include "common/series/device_labels.h"

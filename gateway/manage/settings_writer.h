@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/inputs/settings_check.h"
+#include "common/inputs/settings/settings_check.h"
 #include "gateway/feature.h"
 #include "gateway/manage/controller.h"
 #include "gateway/manage/own_inputs.h"

@@ -15,7 +15,7 @@
 #include "common/base/telemetry/rate_limit.h"
 #include "common/base/time/wall_clock.h"
 #include "common/fleet/fleet_tables.h"
-#include "common/inputs/settings_check.h"
+#include "common/inputs/settings/settings_check.h"
 #include "gateway/manage/controller.h"
 #include "gateway/manage/plan_endpoints.h"
 

@@ -12,7 +12,7 @@
 
 #include "common/core/log/limits.h"
 #include "common/core/log/log_id.h"
-#include "common/inputs/model/greenhouse.h"
+#include "common/inputs/drivers/model/greenhouse.h"
 #include "common/storage/sqlite.h"
 #include "tests/bench/byte_counter.h"
 #include "tests/bench/fleet.h"

@@ -2,7 +2,7 @@
 // have a message, and syntax errors must also have a position.
 #include "common/base/config/table.h"
 #include "common/inputs/input.h"
-#include "common/inputs/settings_check.h"
+#include "common/inputs/settings/settings_check.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

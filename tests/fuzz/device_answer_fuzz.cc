@@ -1,6 +1,6 @@
 // Parses what devices answer: Modbus frames, a Digest challenge, and telegrams of the P1 port.
-#include "common/inputs/http_poller/http_get.h"
-#include "common/inputs/modbus/modbus_frames.h"
+#include "common/inputs/drivers/http_poller/http_get.h"
+#include "common/inputs/drivers/modbus/modbus_frames.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {

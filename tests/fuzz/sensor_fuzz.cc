@@ -2,9 +2,9 @@
 // numbers. The first byte selects the format.
 #include <cmath>
 
-#include "common/inputs/iio/iio.h"
-#include "common/inputs/modbus/modbus_register.h"
-#include "common/inputs/w1/w1.h"
+#include "common/inputs/drivers/iio/iio.h"
+#include "common/inputs/drivers/modbus/modbus_register.h"
+#include "common/inputs/drivers/w1/w1.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {

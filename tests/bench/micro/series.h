@@ -4,7 +4,7 @@
 
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
-#include "common/inputs/model/greenhouse.h"
+#include "common/inputs/drivers/model/greenhouse.h"
 #include "tests/simulation/keys.h"
 
 namespace dunlin::bench {

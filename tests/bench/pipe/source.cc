@@ -10,7 +10,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/inputs/model/greenhouse.h"
+#include "common/inputs/drivers/model/greenhouse.h"
 #include "tests/bench/pipe/link.h"
 #include "tests/bench/pipe/message.h"
 #include "tests/bench/pipe/reading_table.h"

@@ -2,8 +2,8 @@
 #include <gmock/gmock.h>
 
 #include "cli/image/inspect.h"
-#include "common/inputs/chips.h"
-#include "common/inputs/sysfs.h"
+#include "common/inputs/hardware/chips.h"
+#include "common/inputs/hardware/sysfs.h"
 #include "gateway/server/host/command.h"
 #include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"

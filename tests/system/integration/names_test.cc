@@ -5,7 +5,7 @@
 
 #include "common/api/status/replaced_nodes.h"
 #include "common/base/time/wall_clock.h"
-#include "common/inputs/silent_series.h"
+#include "common/inputs/sampling/silent_series.h"
 #include "tests/support/lone_gateway.h"
 #include "tests/system/integration/desk.h"
 #include "tests/system/integration/receivers.h"

@@ -49,11 +49,11 @@ def facts_of(key):
 
 def accepted():
     """Returns each ("type", NAME) and ("preset", NAME) that the programs accept."""
-    types = found(r"dunlin_drivers\(INPUT drivers(.*?)\)", "CMakeLists.txt").split()
-    types += re.findall(r'\{(?:\.type = )?"(\w+)"', found(r"kChips\[\] = (.*?\}\});", "chips.cc"))
-    types.append(found(r'kType\W*"(\w+)"', "chips.h"))
+    types = found(r"set\(types(.*?)\)", "CMakeLists.txt").split()
+    types += re.findall(r'\{(?:\.type = )?"(\w+)"', found(r"kChips\[\] = (.*?\}\});", "hardware/chips.cc"))
+    types.append(found(r'kType\W*"(\w+)"', "hardware/chips.h"))
     presets = {file.stem for file in INPUTS.glob("presets/*.toml")}
-    presets.remove(found(r'kSharedPresetFile = "(\w+)"', "presets.cc"))
+    presets.remove(found(r'kSharedPresetFile = "(\w+)"', "settings/presets.cc"))
     return {*(("type", name) for name in types), *(("preset", name) for name in presets)}
 
 

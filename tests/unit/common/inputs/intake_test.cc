@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "common/base/os/file_descriptor.h"
-#include "common/inputs/stdin/stdin.h"
+#include "common/inputs/drivers/stdin/stdin.h"
 #include "dunlin/transport.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_sink.h"

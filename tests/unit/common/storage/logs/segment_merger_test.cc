@@ -4,7 +4,7 @@
 
 #include "common/base/random.h"
 #include "common/core/log/limits.h"
-#include "common/inputs/model/greenhouse.h"
+#include "common/inputs/drivers/model/greenhouse.h"
 #include "common/query/output/format_table.h"
 #include "tests/simulation/keys.h"
 #include "tests/support/vectors/samples.h"

@@ -1,0 +1,113 @@
+#include "common/inputs/sampling/silent_series.h"
+
+#include <algorithm>
+#include <set>
+
+#include "common/base/problems/problem_table.h"
+#include "common/base/random.h"
+#include "common/rules/alert_state.h"
+
+namespace dunlin::inputs {
+
+namespace {
+
+constexpr std::size_t kSilenceBytesMax = 2 << 20;
+// Gateways get the first 300 bytes of a problem, so it names only a few series.
+constexpr std::size_t kNamedBytes = 120, kTagsBytesShown = 160;
+
+}  // namespace
+
+void SilentSeries::take(const StreamSchema& schema, const Rows& rows, Instant now) {
+  const std::hash<std::string_view> hash;
+  std::vector<std::pair<std::size_t, std::uint64_t>> tags;  // column, and the hash of its name
+  for (std::size_t i = 0; i < schema.fields.size(); ++i) {
+    if (schema.fields[i].type == FieldType::tag) tags.emplace_back(i, hash(schema.fields[i].name));
+  }
+  if (tags.empty() || !rows.complete() || rows.fields() != schema.fields.size()) return;
+  const std::uint64_t stream = hash(schema.name);
+  const std::lock_guard lock(mutex_);
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    std::uint64_t id = stream;  // a sum, so that the order of the columns does not matter
+    for (const auto& [column, name] : tags) {
+      const Cell& cell = rows.cell(row, column);
+      if (cell.kind == Cell::Kind::text && cell.text_size > 0)
+        id += Random(3 * name + hash(rows.text(cell))).next();
+    }
+    if (const auto known = all_.find(id); known != all_.end()) {
+      known->second.last = now;
+    } else if (id != stream && !full_) {
+      Series series{schema.name, tags_json(tags_of(schema.fields, rows, row)), now, now};
+      if (series.tags.size() > rules::kSeriesKeyBytesMax) continue;
+      full_ = bytes_ + series.bytes() > kSilenceBytesMax;
+      if (full_) continue;
+      bytes_ += series.bytes();
+      all_.emplace(id, std::move(series));
+    }
+  }
+}
+
+std::vector<Problem> SilentSeries::check(Instant now) {
+  const std::lock_guard lock(mutex_);
+  if (full_ && !crowding_) crowding_ = crowding();
+  if (full_) crowded_at_ = now;
+  if (now > crowded_at_ + kSilentAfter) crowding_.reset();
+  forget_ended(now);
+  std::vector<Problem> problems;
+  if (std::optional<Problem> silent = silence(now)) problems.push_back(*std::move(silent));
+  if (crowding_) problems.push_back(*crowding_);
+  return problems;
+}
+
+// If room is short, a series that is not established must report every quarter of an hour.
+void SilentSeries::forget_ended(Instant now) {
+  const Duration patience = full_ ? Duration(std::chrono::minutes(15)) : std::chrono::days(1);
+  std::erase_if(all_, [&](const auto& each) {
+    const Series& series = each.second;
+    const bool ended = now > series.last + (series.established() ? kForgottenAfter : patience);
+    if (ended) bytes_ -= series.bytes();
+    return ended;
+  });
+  full_ = false;
+}
+
+std::optional<Problem> SilentSeries::silence(Instant now) const {
+  std::set<std::string_view> running;  // the status names a wholly silent stream anyway
+  std::vector<const Series*> silent;
+  for (const auto& [id, series] : all_) {
+    if (now <= series.last + kSilentAfter) {
+      running.insert(series.stream);
+    } else if (series.established()) {
+      silent.push_back(&series);
+    }
+  }
+  std::erase_if(silent, [&](const Series* series) { return !running.contains(series->stream); });
+  if (silent.empty()) return std::nullopt;
+  // Name first the series that have reported longest.
+  std::ranges::sort(silent, {}, [](const Series* series) {
+    return std::tuple(series->first - series->last, std::string_view(series->tags));
+  });
+  std::string names;
+  std::size_t named = 0;
+  for (; named < silent.size() && names.size() < kNamedBytes; ++named) {
+    const Series& series = *silent[named];
+    names += (named == 0 ? "" : ", ") + foreign_text(series.stream) + " with " +
+             foreign_text(tags_text(rules::tags_of_series(series.tags)), kTagsBytesShown);
+  }
+  if (named < silent.size()) names += " and others";
+  return make_notice("sensor_silent", std::to_string(silent.size()) +
+                                          (silent.size() == 1 ? " series has" : " series have") +
+                                          " had no reading for more than an hour: " + names + ".");
+}
+
+Problem SilentSeries::crowding() const {
+  std::map<std::string_view, std::vector<std::string_view>> streams;
+  for (const auto& [id, series] : all_) streams[series.stream].push_back(series.tags);
+  const auto& [stream, keys] =
+      *std::ranges::max_element(streams, {}, [](const auto& each) { return each.second.size(); });
+  return make_notice("too_many_series",
+                     "The stream " + foreign_text(std::string(stream)) +
+                         " has too many series to notice the silence of each. The tag " +
+                         foreign_text(rules::busiest_tag(keys)) + " has the most values.");
+}
+
+}  // namespace dunlin::inputs
