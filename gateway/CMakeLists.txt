@@ -19,14 +19,12 @@ set(features
   table_grants
 )
 
-# Compaction makes rollups, and the preview of retention tries them.
-dunlin_library(rollup_builder SOURCES rollup_builder.cc DEPS dunlin::series)
-
-dunlin_library(corrected_rules SOURCES corrected_rules.cc DEPS dunlin::fleet dunlin::rules)
+# No feature, but what rules, formulas and panels share.
+add_subdirectory(renames)
 
 dunlin_library(gateway
   SOURCES feature.cc remote_server.cc
-  DEPS dunlin::api dunlin::corrected_rules dunlin::fleet dunlin::inputs dunlin::query_views dunlin::remote_node dunlin::retention dunlin::rollup_builder dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
+  DEPS dunlin::api dunlin::corrected_rules dunlin::fleet dunlin::inputs dunlin::query_views dunlin::remote_node dunlin::retention dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 
 # Each folder becomes the library dunlin::gateway_NAME, and may use the features before it.

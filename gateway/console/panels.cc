@@ -5,7 +5,7 @@
 #include "common/client/node_client.h"
 #include "common/http/request_reader.h"
 #include "common/series/snapshot.h"
-#include "gateway/corrected_rules.h"
+#include "gateway/renames/corrected_rules.h"
 
 namespace dunlin::gateway {
 

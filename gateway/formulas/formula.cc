@@ -7,7 +7,7 @@
 
 #include "common/base/text/units.h"
 #include "common/base/text/utf8.h"
-#include "gateway/corrected_rules.h"
+#include "gateway/renames/corrected_rules.h"
 
 namespace dunlin::formulas {
 

@@ -5,9 +5,9 @@
 #include "common/query/field_kinds.h"
 #include "common/query/sql/latest_table.h"
 #include "common/series/cursor.h"
-#include "gateway/corrected_rules.h"
 #include "gateway/formulas/periods.h"
 #include "gateway/formulas/points.h"
+#include "gateway/renames/corrected_rules.h"
 
 namespace dunlin::formulas {
 

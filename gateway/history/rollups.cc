@@ -2,7 +2,7 @@
 #include "common/series/rollups/rolled_points.h"
 #include "common/series/rollups/summary_head.h"
 #include "gateway/history/job.h"
-#include "gateway/rollup_builder.h"
+#include "gateway/retention/rollup_builder.h"
 
 namespace dunlin::gateway::history {
 

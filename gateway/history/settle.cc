@@ -3,7 +3,7 @@
 
 #include "common/series/scan/newest.h"
 #include "gateway/history/job.h"
-#include "gateway/rollup_builder.h"
+#include "gateway/retention/rollup_builder.h"
 
 namespace dunlin::gateway::history {
 

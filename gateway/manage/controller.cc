@@ -10,7 +10,7 @@
 #include "common/fleet/problems.h"
 #include "common/fleet/question.h"
 #include "common/node/topics.h"
-#include "gateway/corrected_rules.h"
+#include "gateway/renames/corrected_rules.h"
 
 namespace dunlin::gateway {
 

@@ -8,7 +8,7 @@
 #include "common/series/corrections/resolver.h"
 #include "common/storage/history/history.h"
 #include "common/storage/row_values.h"
-#include "gateway/rollup_builder.h"
+#include "gateway/retention/rollup_builder.h"
 
 namespace dunlin::gateway::retention {
 

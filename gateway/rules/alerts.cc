@@ -5,7 +5,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/fleet/problems.h"
 #include "common/query/output/format_table.h"
-#include "gateway/corrected_rules.h"
+#include "gateway/renames/corrected_rules.h"
 #include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {

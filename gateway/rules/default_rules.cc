@@ -8,7 +8,7 @@
 #include "common/fleet/fleet_tables.h"
 #include "common/rules/stored_samples.h"
 #include "common/series/snapshot.h"
-#include "gateway/corrected_rules.h"
+#include "gateway/renames/corrected_rules.h"
 #include "gateway/rules/rule_manager.h"
 
 namespace dunlin::gateway {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/core/log/summary_stream.h"
-#include "gateway/corrected_rules.h"
+#include "gateway/renames/corrected_rules.h"
 
 namespace dunlin::gateway {
 

@@ -9,7 +9,7 @@
 #include "common/fleet/micro_devices.h"
 #include "common/query/sql/samples_table.h"
 #include "common/security/bundle.h"
-#include "gateway/corrected_rules.h"
+#include "gateway/renames/corrected_rules.h"
 #include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {

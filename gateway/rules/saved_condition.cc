@@ -5,8 +5,8 @@
 #include "common/query/computed.h"
 #include "common/query/sql/statement.h"
 #include "common/query/views.h"
-#include "gateway/corrected_rules.h"
 #include "gateway/formulas/condition.h"
+#include "gateway/renames/corrected_rules.h"
 
 namespace dunlin::rules {
 

@@ -5,7 +5,7 @@
 #include "common/base/random.h"
 #include "common/query/series_names.h"
 #include "common/series/rollups/rolled_points.h"
-#include "gateway/rollup_builder.h"
+#include "gateway/retention/rollup_builder.h"
 #include "tests/support/vectors/golden.h"
 
 namespace dunlin::query {

@@ -1,4 +1,4 @@
-#include "gateway/rollup_builder.h"
+#include "gateway/retention/rollup_builder.h"
 
 #include <set>
 

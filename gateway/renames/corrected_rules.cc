@@ -1,4 +1,4 @@
-#include "gateway/corrected_rules.h"
+#include "gateway/renames/corrected_rules.h"
 
 #include <algorithm>
 #include <set>
