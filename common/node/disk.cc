@@ -38,10 +38,10 @@ constexpr int kAgeParts = 16;
 constexpr auto kReconsiderAgain = std::chrono::minutes(10);
 constexpr int kRestsPerStep = 40;
 constexpr Duration kRestMax = std::chrono::seconds(1);
-// Pause at least this many times as long as a compaction step took: a slow step means a busy disk.
+// Pause at least this many times as long as a merge step took: a slow step means a busy disk.
 constexpr int kRestsOfSlowStep = 4;
-constexpr std::size_t kLogsDueMax = 64;  // if more logs await compaction, compact even while busy
-constexpr auto kCompactAgain = std::chrono::seconds(60);  // retry delay after compaction fails
+constexpr std::size_t kLogsDueMax = 64;  // if more logs await a merge, merge even while busy
+constexpr auto kMergeAgain = std::chrono::seconds(60);  // retry delay after a merge fails
 
 // Bytes that each background integrity check (scrub) verifies. It covers at least one segment.
 constexpr std::uint64_t kScrubBytes = 16 * 1024;
@@ -108,7 +108,7 @@ std::uint64_t reserve_for(const Changes& changes, const DiskOptions& options) {
 
 }  // namespace
 
-Duration compaction_rest(Duration step, std::size_t logs_due) {
+Duration merge_rest(Duration step, std::size_t logs_due) {
   const auto share = static_cast<Duration::rep>(std::max<std::size_t>(logs_due, 1));
   return std::max(std::min(kRestsPerStep * step, kRestMax), kRestsOfSlowStep * step) / share;
 }
@@ -220,7 +220,7 @@ void Disk::run() {
       std::unique_lock lock(mutex_);
       auto until =
           steady_clock::now() + (written_since_check_ > 0 || tight_ ? kCheckEvery : kCheckIdle);
-      if (store_ && store_->compactions_due() > 0) until = std::min(until, compact_at_);
+      if (store_ && store_->merges_due() > 0) until = std::min(until, merge_at_);
       wake_.wait_until(lock, until, [this] {
         return stopping_ || (!requests_.empty() && !held_) || !tasks_.empty();
       });
@@ -231,7 +231,7 @@ void Disk::run() {
     handle(std::move(round));
     run_task();
     check_space(false);
-    if (idle || (store_ && store_->compactions_due() > kLogsDueMax)) compact();
+    if (idle || (store_ && store_->merges_due() > kLogsDueMax)) merge_segments();
   }
   // Checkpoint the WAL, so that the database file can be copied on its own. If a reader blocks the
   // checkpoint, it happens at the next startup.
@@ -477,20 +477,19 @@ void Disk::reopen_after(const Error& error) {
   inode_ = file_at(file_.path);
 }
 
-void Disk::compact() {
+void Disk::merge_segments() {
   const auto begin = steady_clock::now();
-  if (!store_ || store_->compactions_due() == 0 || begin < compact_at_) return;
-  const Result<std::uint64_t> merged = store_->compact_step();
+  if (!store_ || store_->merges_due() == 0 || begin < merge_at_) return;
+  const Result<std::uint64_t> merged = store_->merge_step();
   const auto end = steady_clock::now();
   const auto step = std::chrono::duration_cast<Duration>(end - begin);
-  compact_at_ =
-      end + (merged.ok() ? compaction_rest(step, store_->compactions_due()) : kCompactAgain);
+  merge_at_ = end + (merged.ok() ? merge_rest(step, store_->merges_due()) : kMergeAgain);
   if (merged.ok()) {
     const std::lock_guard lock(mutex_);
     state_.segments_merged += *merged;
     return;
   }
-  telemetry::warn("compaction_failed", {{"error", merged.error().message()}});
+  telemetry::warn("merge_failed", {{"error", merged.error().message()}});
   if (merged.error().code != Errc::storage_full && merged.error().code != Errc::backpressure)
     reopen_after(merged.error());
 }

@@ -49,9 +49,9 @@ struct DiskOptions {
 };
 
 // Runs the I/O of one LogStore on a dedicated thread, so that no other thread blocks on fsync.
-// DiskQueue orders the requests, and consecutive writes share a commit. The thread also compacts
-// the store incrementally, when idle or when more than 64 logs need it. Compaction delays a request
-// by at most one step: a few milliseconds plus a commit.
+// DiskQueue orders the requests, and consecutive writes share a commit. The thread also merges the
+// segments of the store incrementally, when idle or when more than 64 logs need it. A merge delays
+// a request by at most one step: a few milliseconds plus a commit.
 class Disk {
  public:
   // Receives the result of a request. It runs on the disk thread.
@@ -96,7 +96,7 @@ class Disk {
   void reopen_after(const Error& error);
   void check_place() const;
   void check_space(bool force);
-  void compact();
+  void merge_segments();
   void run_task();
   void retire(const replication::StorageUsed& used, std::uint64_t written);
   Result<std::vector<OldSegment>> oldest_of_group(const replication::StorageUsed& used,
@@ -122,7 +122,7 @@ class Disk {
   std::size_t logs_ = 0;  // as of the last check of the space
   std::uint64_t written_since_check_ = 0;
   std::chrono::steady_clock::time_point checked_at_{};
-  std::chrono::steady_clock::time_point compact_at_{};
+  std::chrono::steady_clock::time_point merge_at_{};
   std::set<std::int64_t> reconsidered_;  // quarantined segments already resubmitted
   std::chrono::steady_clock::time_point reconsider_at_{};
 
@@ -136,10 +136,10 @@ class Disk {
   std::thread thread_;
 };
 
-// Returns the pause after a compaction step that took `step`:
+// Returns the pause after a merge step that took `step`:
 //   max(min(40 * step, 1 s), 4 * step) / logs_due
-// Long pauses leave the disk to other work. They shrink when many logs wait for compaction, so that
+// Long pauses leave the disk to other work. They shrink when many logs wait for a merge, so that
 // a large gateway keeps up.
-Duration compaction_rest(Duration step, std::size_t logs_due);
+Duration merge_rest(Duration step, std::size_t logs_due);
 
 }  // namespace dunlin::node

@@ -287,7 +287,7 @@ storage::LogStore::Options file_options(const LogDatabaseOptions& options,
   file.wal_bytes_max =
       options.size_limit() == 0 ? wal : std::min(wal, options.size_limit() / kWalShare);
   file.history = gateway;
-  if (gateway) file.compaction.fan_in = 8;  // a query of the whole fleet pays for each segment
+  if (gateway) file.merging.fan_in = 8;  // a query of the whole fleet pays for each segment
   if (options.role == Role::agent) file.page_bytes = kAgentPageBytes;
   file.wal_in_place = !gateway;
   return file;
@@ -341,12 +341,12 @@ void bound_storage(const LogDatabaseOptions& options, storage::LogStore::Options
     const Track id = replication::track_of(track.name);
     if (track.age_max.count() == 0) continue;
     node.disk.retain_age[id] = track.age_max;
-    file.compaction.span_max[id] = track.age_max / kAgeShare;
+    file.merging.span_max[id] = track.age_max / kAgeShare;
     // Summaries and fetched readings have tracks of their own, but are as old as ordinary readings.
     if (id != kSamplesTrack) continue;
     for (const Track other : {kWithheldTrack, kSummariesTrack}) {
       node.disk.retain_age[other] = track.age_max;
-      file.compaction.span_max[other] = track.age_max / kAgeShare;
+      file.merging.span_max[other] = track.age_max / kAgeShare;
     }
   }
   if (gateway) {

@@ -17,7 +17,7 @@ struct DiskState {
   std::uint64_t database_bytes = 0;   // used bytes of the database
   std::uint64_t bytes_max = 0;        // what own readings may fill now; 0 = the whole disk
   std::uint64_t disk_free = 0;        // free bytes on the file system
-  std::uint64_t segments_merged = 0;  // segments merged by compaction since the start
+  std::uint64_t segments_merged = 0;  // segments merged since the start
   std::uint64_t bytes_written = 0;    // bytes that this process has written to any disk
   std::uint64_t waiting = 0;          // number of requests in the disk queue
   std::uint64_t waiting_bytes = 0;    // bytes of the segments in the disk queue

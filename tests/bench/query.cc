@@ -145,7 +145,7 @@ Result<std::uint64_t> finish_background_work(const std::string& path, const Node
   DUNLIN_ASSIGN(storage::LogStore store,
                 storage::LogStore::open(options, node, *verifier, nullptr));
   DUNLIN_TRY(store.load());
-  while (store.compactions_due() > 0) DUNLIN_TRY(store.compact_step());
+  while (store.merges_due() > 0) DUNLIN_TRY(store.merge_step());
   DUNLIN_TRY(test::compact_all(store));
   return store.used_bytes();
 }

@@ -199,7 +199,7 @@ void SimNode::crash(Death death) {
     if (!under_way.empty()) (void)store_batch(under_way);
   } else if (store_ && death == Death::power) {
     medium_->cut_power_before(random_.below(kOperationsOfACommit));
-    (void)store_->compact_step();
+    (void)store_->merge_step();
   }
   death == Death::power ? medium_->cut_power() : medium_->kill();
   on_crash();
@@ -416,7 +416,7 @@ void SimNode::finish_job() {
 
 // Runs one compaction step, as node::Disk does when idle.
 void SimNode::compact() {
-  const Result<std::uint64_t> merged = store_->compact_step();
+  const Result<std::uint64_t> merged = store_->merge_step();
   if (merged.ok()) {
     merged_ += *merged;
   } else if (merged.error().code != Errc::storage_full &&

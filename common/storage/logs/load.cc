@@ -79,7 +79,7 @@ Result<void> LogStore::load_rows() {
     if (!state.ok()) return as_corrupt(state.error());
     LogRow row{select.integer(0), *std::move(state), loaded(select.integer(4)),
                loaded(select.integer(5))};
-    compactor_.opened(log, row.segments, row.bytes);
+    merger_.opened(log, row.segments, row.bytes);
     adopt(std::move(row));
   }
   return {};

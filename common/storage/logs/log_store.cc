@@ -95,7 +95,7 @@ constexpr std::uint64_t kForksKeptPerLog = 16;
 }  // namespace
 
 LogStore::LogStore(Connection db, const Options& options)
-    : db_(std::move(db)), options_(options), compactor_(options.compaction) {}
+    : db_(std::move(db)), options_(options), merger_(options.merging) {}
 
 Result<void> LogStore::prepare() {
   if (has_history_) DUNLIN_TRY(count_catalog_changes(db_));
@@ -158,7 +158,7 @@ Result<void> LogStore::prepare() {
   DUNLIN_TRY(prepare_into(update_segment_,
                           "UPDATE segments SET first = ?2, last = ?3, time_min = ?4, time_max = ?5,"
                           " readings = ?6, streams = ?7, body = ?8 WHERE id = ?1"));
-  DUNLIN_TRY(compactor_.prepare(db_));
+  DUNLIN_TRY(merger_.prepare(db_));
   return prepare_into(
       delete_range_,
       "DELETE FROM segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3 AND last <= ?3"
@@ -203,7 +203,7 @@ Result<std::vector<WriteOutcome>> LogStore::commit(const Changes& changes) {
     return outcomes;
   }
   for (auto& [log, row] : changed) adopt(std::move(row));
-  compactor_.committed(changes, *outcomes);
+  merger_.committed(changes, *outcomes);
   return outcomes;
 }
 
@@ -589,7 +589,7 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
   if (!has_history_ && !is_kept_whole(release.log.track) && release.log.track != kWithheldTrack)
     DUNLIN_TRY(note_expired(db_, row.id, release.log, release.interval));
   DUNLIN_TRY(delete_range(row, release.interval));
-  // Compaction may have merged the entries to delete into a larger segment. In that case they stay
+  // A merge may have put the entries to delete into a larger segment. In that case they stay
   // stored until a later request deletes that whole segment.
   DUNLIN_ASSIGN(
       const bool found,
@@ -603,20 +603,20 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
   return {};
 }
 
-Result<std::uint64_t> LogStore::compact_step() {
-  const LogId* due = compactor_.due();
+Result<std::uint64_t> LogStore::merge_step() {
+  const LogId* due = merger_.due();
   if (due == nullptr) return std::uint64_t{0};
   const LogId log = *due;
   LogRow row = rows_.at(log);
   // Do not merge segments of this node's former logs. If such a log turns out to conflict with
   // another copy, we may have to cut it at one of its original segment boundaries.
   if (log.node == node_ && log.epoch != epoch_) {
-    compactor_.pass(log);
+    merger_.pass(log);
     return std::uint64_t{0};
   }
   const bool own = log.node == node_ && log.track != kControlTrack;
-  DUNLIN_ASSIGN(const std::optional<Compactor::Replacement> replacement,
-                compactor_.next(log, row.id, own ? &row.state.acked() : nullptr));
+  DUNLIN_ASSIGN(const std::optional<SegmentMerger::Replacement> replacement,
+                merger_.next(log, row.id, own ? &row.state.acked() : nullptr));
   if (!replacement) return std::uint64_t{0};
   const std::uint64_t before = row.segments;
   DUNLIN_TRY(replace(*replacement, row));
@@ -625,7 +625,7 @@ Result<std::uint64_t> LogStore::compact_step() {
   return fewer;
 }
 
-Result<void> LogStore::replace(const Compactor::Replacement& replacement, LogRow& row) {
+Result<void> LogStore::replace(const SegmentMerger::Replacement& replacement, LogRow& row) {
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db_));
   for (const StoredSpan& span : replacement.gone) {
     DUNLIN_TRY(delete_one_.run(span.id));
@@ -737,7 +737,7 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
   // Leave out segments whose last hash we did not find, which can happen where segments overlap.
   // The request to delete a segment needs that hash.
   std::erase_if(found, [](const OldSegment& old) { return old.release.after == Hash{}; });
-  if (!found.empty()) compactor_.listed(row.state.id(), found.back().release.interval.last);
+  if (!found.empty()) merger_.listed(row.state.id(), found.back().release.interval.last);
   return found;
 }
 

@@ -30,7 +30,7 @@ class LogStore {
     std::uint64_t wal_bytes_max = 4 * 1024 * 1024;
     bool wal_in_place = false;  // preallocate the WAL, so that commits need not grow the file
     bool history = false;       // add the tables of history, as a gateway does
-    CompactionPolicy compaction = {};
+    MergePolicy merging = {};
     std::optional<NodeId> authority = {};  // the only node that may revoke others
     Signer* signer = nullptr;  // an agent's key, which only a salvage during open() uses
   };
@@ -107,8 +107,8 @@ class LogStore {
 
   // Merges some small segments of one log in a separate, short transaction. Returns the reduction
   // in the number of segments. Hashes, states and query results stay the same. An error changes
-  // nothing. See Compactor for the rules.
-  Result<std::uint64_t> compact_step();
+  // nothing. See SegmentMerger for the rules.
+  Result<std::uint64_t> merge_step();
   // Runs statements on the tables of history (history.h) in one transaction. An error changes
   // nothing.
   Result<void> change_history(const std::function<Result<void>(Connection&)>& change);
@@ -117,8 +117,8 @@ class LogStore {
   // Writes a file anew that shrink() cannot shrink, because its agent or peer was of release 0.5.0
   // or earlier. Does nothing unless the file exceeds `limit` and has many free pages.
   Result<void> rewrite_if_oversized(std::uint64_t limit);
-  // Returns the number of logs that wait for compaction.
-  std::size_t compactions_due() const { return compactor_.logs_due(); }
+  // Returns the number of logs that wait for a merge.
+  std::size_t merges_due() const { return merger_.logs_due(); }
   const Arrivals& arrivals() const { return arrivals_; }
   Epoch epoch() const { return epoch_; }
   // Returns the committed state of a log; null for an unknown log. Valid until the next commit.
@@ -191,7 +191,7 @@ class LogStore {
       const std::map<std::int64_t, std::uint64_t>& bytes);
   Result<void> write_row(const LogRow& row);
   void adopt(LogRow row);
-  Result<void> replace(const Compactor::Replacement& replacement, LogRow& row);
+  Result<void> replace(const SegmentMerger::Replacement& replacement, LogRow& row);
   bool is_own(const LogId& log) const { return log.node == node_ && log.epoch == epoch_; }
   Result<void> insert_boot_spans(std::int64_t segment, const SegmentInfo& info);
   Result<void> note_own(const SegmentInfo& info);
@@ -211,7 +211,7 @@ class LogStore {
   std::int64_t last_segment_ = 0;    // the greatest segment id ever used
   std::int64_t scrubbed_ = 0;        // id of the segment that scrub() read last
   std::uint64_t replaced_cost_ = 0;  // bytes that add_replaced() has read beyond its allowance
-  Compactor compactor_;
+  SegmentMerger merger_;
   bool has_history_ = false;
 
   Statement insert_segment_, insert_log_, update_log_, insert_node_, insert_member_;

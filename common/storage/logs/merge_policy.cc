@@ -148,8 +148,8 @@ std::vector<std::size_t> contained(std::span<const StoredSpan> spans) {
   return found;
 }
 
-void CompactionQueue::add(const LogId& log, std::uint64_t segments, std::uint64_t bytes) {
-  // Assume that the log was compacted before the restart, unless it has many segments of small
+void MergeQueue::add(const LogId& log, std::uint64_t segments, std::uint64_t bytes) {
+  // Assume that the log was merged before the restart, unless it has many segments of small
   // average size.
   const bool worthwhile = segments >= fan_in_ && bytes / segments < kSmallBytes;
   if (!worthwhile) return;
@@ -157,20 +157,20 @@ void CompactionQueue::add(const LogId& log, std::uint64_t segments, std::uint64_
   due_.insert(log);
 }
 
-void CompactionQueue::stored(const LogId& log, Seq first, std::uint64_t bytes) {
+void MergeQueue::stored(const LogId& log, Seq first, std::uint64_t bytes) {
   Mark& mark = marks_.try_emplace(log, Mark{.from = first}).first->second;
-  // If the new segment lies before the start of the next compaction scan, move that start back. Go
+  // If the new segment lies before the start of the next merge scan, move that start back. Go
   // far enough to include the preceding segment, which may merge with the new one.
   if (first < mark.from) mark.from = first > kSegmentEntriesMax ? first - kSegmentEntriesMax : 1;
   if (bytes < kSmallBytes && ++mark.fresh >= fan_in_) due_.insert(log);
 }
 
-void CompactionQueue::rolled_back(const LogId& log, Seq last) {
+void MergeQueue::rolled_back(const LogId& log, Seq last) {
   if (const auto mark = marks_.find(log); mark != marks_.end())
     mark->second.from = std::min(mark->second.from, last + 1);
 }
 
-void CompactionQueue::looked(const LogId& log, Seq resume, bool over) {
+void MergeQueue::looked(const LogId& log, Seq resume, bool over) {
   Mark& mark = marks_[log];
   mark.from = resume;
   if (!over) return;

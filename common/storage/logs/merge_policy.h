@@ -23,7 +23,7 @@ namespace dunlin::storage {
 // segment is included only if it is no larger than all newer ones together, so sizes roughly
 // double. Each reading is thus rewritten at most log2(4096 / fan_in) + 1 times. Before a gap or a
 // large segment, no more segments accumulate, so the threshold there is fan_in / 8.
-struct CompactionPolicy {
+struct MergePolicy {
   std::size_t fan_in = 64;
   // Limits the time span of a merged segment for each kind of log (track); unlisted tracks have no
   // limit. Only whole segments can be deleted, so a long span would keep old readings too long.
@@ -70,9 +70,9 @@ MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size
 std::vector<std::size_t> contained(std::span<const StoredSpan> spans);
 
 // Remembers which logs may have segments to merge, and from which sequence number on.
-class CompactionQueue {
+class MergeQueue {
  public:
-  explicit CompactionQueue(std::size_t fan_in) : fan_in_(fan_in) {}
+  explicit MergeQueue(std::size_t fan_in) : fan_in_(fan_in) {}
 
   // Adds a log when the database is opened.
   void add(const LogId& log, std::uint64_t segments, std::uint64_t bytes);
@@ -85,8 +85,8 @@ class CompactionQueue {
   const LogId* next() const { return due_.empty() ? nullptr : &*due_.begin(); }
   std::size_t due() const { return due_.size(); }
   Seq from(const LogId& log) { return marks_[log].from; }
-  // Records that the compactor will continue `log` at sequence number `resume`. If `over` is true,
-  // removes the log from the queue of logs that wait for compaction.
+  // Records that the merger will continue `log` at sequence number `resume`. If `over` is true,
+  // removes the log from the queue of logs that wait for a merge.
   void looked(const LogId& log, Seq resume, bool over);
 
  private:
@@ -95,7 +95,7 @@ class CompactionQueue {
     std::size_t fresh = 0;  // small segments stored since the last scan
   };
   std::size_t fan_in_;
-  std::map<LogId, Mark> marks_;  // scan state of logs that have new segments or await compaction
+  std::map<LogId, Mark> marks_;  // scan state of logs that have new segments or await a merge
   std::set<LogId> due_;
 };
 

@@ -9,7 +9,7 @@ namespace dunlin::storage {
 namespace {
 
 constexpr std::size_t kWindow = 512;
-// The maximum number of segments to delete in one compaction step.
+// The maximum number of segments to delete in one merge step.
 constexpr std::size_t kDeletesMax = 128;
 
 // The entries of neighbouring segments, joined as far as they fit into one segment.
@@ -53,7 +53,7 @@ struct Run {
 
 }  // namespace
 
-Result<void> Compactor::prepare(Connection& db) {
+Result<void> SegmentMerger::prepare(Connection& db) {
   DUNLIN_ASSIGN(select_window_,
                 db.prepare("SELECT id, first, last, length(body), readings, time_min, time_max"
                            " FROM segments WHERE log = ?1 AND first >= ?2 AND compacted = 0"
@@ -62,7 +62,7 @@ Result<void> Compactor::prepare(Connection& db) {
   return {};
 }
 
-void Compactor::committed(const Changes& changes, std::span<const WriteOutcome> outcomes) {
+void SegmentMerger::committed(const Changes& changes, std::span<const WriteOutcome> outcomes) {
   commits_ += 1;
   for (const Rollback& rollback : changes.rollbacks) rolled_back(rollback.log, rollback.last);
   for (std::size_t i = 0; i < changes.segments.size(); ++i) {
@@ -74,7 +74,7 @@ void Compactor::committed(const Changes& changes, std::span<const WriteOutcome> 
   }
 }
 
-Result<std::vector<StoredSpan>> Compactor::window(std::int64_t row, Seq from) {
+Result<std::vector<StoredSpan>> SegmentMerger::window(std::int64_t row, Seq from) {
   std::vector<StoredSpan> spans;
   select_window_.with(row, from, kWindow);
   DUNLIN_FOR_EACH_ROW(select_window_) {
@@ -87,8 +87,9 @@ Result<std::vector<StoredSpan>> Compactor::window(std::int64_t row, Seq from) {
   return spans;
 }
 
-Result<std::optional<Compactor::Replacement>> Compactor::next(const LogId& log, std::int64_t row,
-                                                              const IntervalSet* acked) {
+Result<std::optional<SegmentMerger::Replacement>> SegmentMerger::next(const LogId& log,
+                                                                      std::int64_t row,
+                                                                      const IntervalSet* acked) {
   Seq from = queue_.from(log);
   if (const auto listed = listed_.find(log);
       listed != listed_.end() && commits_ < listed->second.until_commit) {
@@ -124,7 +125,7 @@ Result<std::optional<Compactor::Replacement>> Compactor::next(const LogId& log, 
   return std::optional(std::move(replacement));
 }
 
-Result<Bytes> Compactor::body(const StoredSpan& span) {
+Result<Bytes> SegmentMerger::body(const StoredSpan& span) {
   DUNLIN_ASSIGN(const bool found, select_body_.with(span.id).step());
   const ByteView bytes = found ? select_body_.blob(0) : ByteView();
   Bytes copy(bytes.begin(), bytes.end());
@@ -132,8 +133,8 @@ Result<Bytes> Compactor::body(const StoredSpan& span) {
   return copy;
 }
 
-Result<Compactor::Replacement> Compactor::merge(const LogId& log,
-                                                std::span<const StoredSpan> spans) {
+Result<SegmentMerger::Replacement> SegmentMerger::merge(const LogId& log,
+                                                        std::span<const StoredSpan> spans) {
   Run run;
   Replacement replacement;
   std::uint64_t bytes = 0;

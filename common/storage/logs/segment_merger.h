@@ -15,13 +15,12 @@ namespace dunlin::storage {
 // Finds small segments in a LogStore's database and builds the large segment that replaces them.
 // Only reads; the store writes the result. One step scans at most 512 segments and decodes about
 // one full segment's worth of data.
-class Compactor {
+class SegmentMerger {
  public:
-  explicit Compactor(CompactionPolicy policy)
-      : policy_(std::move(policy)), queue_(policy_.fan_in) {}
+  explicit SegmentMerger(MergePolicy policy) : policy_(std::move(policy)), queue_(policy_.fan_in) {}
   Result<void> prepare(Connection& db);
 
-  // The store calls these functions to tell the compactor how its logs change.
+  // The store calls these functions to tell the merger how its logs change.
   void opened(const LogId& log, std::uint64_t segments, std::uint64_t bytes) {
     queue_.add(log, segments, bytes);
   }
@@ -38,7 +37,7 @@ class Compactor {
   // Returns the next log that is due for compaction, or null.
   const LogId* due() const { return queue_.next(); }
   std::size_t logs_due() const { return queue_.due(); }
-  // Removes a log from the compaction queue without merging anything.
+  // Removes a log from the merge queue without merging anything.
   void pass(const LogId& log) { queue_.looked(log, queue_.from(log), true); }
 
   struct Replacement {
@@ -71,8 +70,8 @@ class Compactor {
   Result<Replacement> merge(const LogId& log, std::span<const StoredSpan> spans);
   Result<Bytes> body(const StoredSpan& span);
 
-  CompactionPolicy policy_;
-  CompactionQueue queue_;
+  MergePolicy policy_;
+  MergeQueue queue_;
   std::map<LogId, Listed> listed_;
   std::uint64_t commits_ = 0;
   Statement select_window_, select_body_;

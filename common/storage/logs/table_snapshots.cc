@@ -128,7 +128,7 @@ Result<bool> LogStore::add_replaced(const LogId& log, Interval snapshot,
     DUNLIN_ASSIGN(const std::optional<Release> release, release_before(*this, id, last));
     if (!release || other->released().contains(release->interval)) continue;
     done = false;
-    compactor_.listed(id, release->interval.last);
+    merger_.listed(id, release->interval.last);
     found.push_back({*release});
     if (id.node != log.node) found.back().replaced_by = log.node;
   }
@@ -164,7 +164,7 @@ Result<std::vector<OldSegment>> LogStore::obsolete_segments(Role role) {
                                               : add_replaced(log, known->second, found));
     DUNLIN_ASSIGN(const std::optional<Release> release, release_before(*this, log, keep));
     if (release && !row.state.released().contains(release->interval)) {
-      compactor_.listed(log, release->interval.last);
+      merger_.listed(log, release->interval.last);
       found.push_back({*release});
     } else if (others_done) {
       DUNLIN_TRY(forget_snapshot(db_, log));

@@ -52,7 +52,7 @@ Result<AuthorityLog> AuthorityLog::open_store(const std::string& path, const Nod
   options.path = path;
   options.fresh_epoch = first;
   options.authority = authority;
-  options.compaction.fan_in = 2;
+  options.merging.fan_in = 2;
   const std::unique_ptr<Verifier> verifier = security::make_openssl_verifier();
   DUNLIN_ASSIGN(storage::LogStore store,
                 storage::LogStore::open(options, authority, *verifier, nullptr));
@@ -124,7 +124,7 @@ Result<void> AuthorityLog::write(UtcMicros now, const Operations& operations,
   DUNLIN_TRY(store_.commit({.segments = std::move(segments)}));
   // Compact the logs, because merged segments need only one signature. A failed
   // compaction is harmless, because the new entry is already committed.
-  while (store_.compactions_due() > 0 && store_.compact_step().ok()) {
+  while (store_.merges_due() > 0 && store_.merge_step().ok()) {
   }
   return {};
 }

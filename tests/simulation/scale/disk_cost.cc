@@ -17,7 +17,7 @@ constexpr int kLooks = 16;
 
 void merge_all(SimStore& store) {
   for (int in_vain = 0; in_vain < kLooks;)
-    in_vain = store.compact_step().value() == 0 ? in_vain + 1 : 0;
+    in_vain = store.merge_step().value() == 0 ? in_vain + 1 : 0;
 }
 
 }  // namespace

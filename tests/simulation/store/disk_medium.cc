@@ -33,7 +33,7 @@ class DiskStore final : public SimStore {
   std::string data_dir() const override {
     return store_.options().path.substr(0, store_.options().path.rfind('/'));
   }
-  Result<std::uint64_t> compact_step() override { return store_.compact_step(); }
+  Result<std::uint64_t> merge_step() override { return store_.merge_step(); }
   std::vector<LogId> logs() const override { return store_.logs(); }
   std::uint64_t log_bytes(const LogId& log) const override { return store_.log_bytes(log); }
   Result<std::uint64_t> used_bytes() override { return store_.used_bytes(); }
@@ -52,7 +52,7 @@ class DiskMedium final : public Medium {
                                          Verifier& verifier) override {
     const storage::LogStore::Options options{.path = disk_.path(kFile),
                                              .fresh_epoch = fresh_epoch,
-                                             .compaction = {.fan_in = kFanIn},
+                                             .merging = {.fan_in = kFanIn},
                                              .authority = authority_};
     DUNLIN_ASSIGN(storage::LogStore store,
                   storage::LogStore::open(options, node, verifier, nullptr));

@@ -27,7 +27,7 @@ class SimStore {
     return std::vector<OldSegment>();
   }
   virtual std::string data_dir() const { return {}; }
-  virtual Result<std::uint64_t> compact_step() = 0;  // the in-memory store has nothing to merge
+  virtual Result<std::uint64_t> merge_step() = 0;  // the in-memory store has nothing to merge
   virtual std::vector<LogId> logs() const = 0;
   virtual std::uint64_t log_bytes(const LogId& log) const = 0;
   virtual Result<std::uint64_t> used_bytes() = 0;  // the in-memory store counts only its segments

@@ -363,7 +363,7 @@ class Survivor {
 
   void commit() {
     if (random_.below(2) == 0) {
-      const auto merged = store_->compact_step();
+      const auto merged = store_->merge_step();
       if (merged.ok()) merged_ += *merged;
       const Errc failed = merged.ok() ? Errc::storage_full : merged.error().code;
       EXPECT_NE(failed, Errc::corrupt);

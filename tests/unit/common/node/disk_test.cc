@@ -94,7 +94,7 @@ class DiskTest : public testing::Test {
   void start(DiskOptions options = {}, bool held = false) {
     options.node = maker_.node();
     auto store =
-        storage::LogStore::open({.path = path_, .fresh_epoch = Epoch{5}, .compaction = compaction_},
+        storage::LogStore::open({.path = path_, .fresh_epoch = Epoch{5}, .merging = merging_},
                                 options.node, *verifier_, nullptr);
     ASSERT_TRUE(store.ok()) << store.error().message();
     if (held) replies_.hold();
@@ -160,7 +160,7 @@ class DiskTest : public testing::Test {
   std::string path_ = folder_.file("log.db");
   test::SegmentMaker maker_;
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
-  storage::CompactionPolicy compaction_;
+  storage::MergePolicy merging_;
   Replies replies_;
   // If true, each reply triggers another request, which keeps the disk thread busy.
   std::atomic<bool> busy_ = false;
@@ -435,7 +435,7 @@ TEST_F(DiskTest, RetiresSegmentsByTimeSinceArrival) {
   }
 }
 
-TEST_F(DiskTest, CompactsWhileIdle) {
+TEST_F(DiskTest, MergesWhileIdle) {
   start();
   std::vector<Token> tokens{write({maker_.open()})};
   for (int i = 0; i < 200; ++i) tokens.push_back(write({maker_.samples()}));
@@ -453,9 +453,9 @@ TEST_F(DiskTest, CompactsWhileIdle) {
   EXPECT_EQ(stored_entries(), 201u);
 }
 
-// A busy disk thread postpones compaction while at most 64 logs need it, and compacts when 65 do.
-TEST_F(DiskTest, ABusyDiskCompactsWhenManyLogsAreDue) {
-  compaction_.fan_in = 2;
+// A busy disk thread postpones merges while at most 64 logs need it, and merges when 65 do.
+TEST_F(DiskTest, ABusyDiskMergesWhenManyLogsAreDue) {
+  merging_.fan_in = 2;
   start();
   std::uint64_t last_epoch = 100;
   const test::SegmentMaker other;
@@ -475,21 +475,21 @@ TEST_F(DiskTest, ABusyDiskCompactsWhenManyLogsAreDue) {
   EXPECT_TRUE(eventually([&] { return disk_->state().segments_merged > 0; }));
 }
 
-TEST(CompactionRest, LeavesASlowDiskToOthers) {
-  EXPECT_EQ(compaction_rest(std::chrono::seconds(2), 1), std::chrono::seconds(8));
+TEST(MergeRest, LeavesASlowDiskToOthers) {
+  EXPECT_EQ(merge_rest(std::chrono::seconds(2), 1), std::chrono::seconds(8));
 }
 
-TEST(CompactionRest, IsSharedByTheLogsThatAreDue) {
-  EXPECT_EQ(compaction_rest(10ms, 0), 400ms);
-  EXPECT_EQ(compaction_rest(10ms, 1), 400ms);
-  EXPECT_EQ(compaction_rest(100ms, 1), 1s);
-  EXPECT_EQ(compaction_rest(10ms, 40), 10ms);
-  EXPECT_EQ(compaction_rest(100ms, 100), 10ms);
+TEST(MergeRest, IsSharedByTheLogsThatAreDue) {
+  EXPECT_EQ(merge_rest(10ms, 0), 400ms);
+  EXPECT_EQ(merge_rest(10ms, 1), 400ms);
+  EXPECT_EQ(merge_rest(100ms, 1), 1s);
+  EXPECT_EQ(merge_rest(10ms, 40), 10ms);
+  EXPECT_EQ(merge_rest(100ms, 100), 10ms);
 }
 
-// 500 agents each flush one segment a second, in virtual time. A log needs compaction after every
+// 500 agents each flush one segment a second, in virtual time. A log needs a merge after every
 // 64 segments.
-TEST(CompactionRest, KeepsUpWithManyLogsOnASlowDisk) {
+TEST(MergeRest, KeepsUpWithManyLogsOnASlowDisk) {
   for (const Duration step : {2ms, 20ms, 80ms}) {
     Duration now{};
     std::int64_t done = 0;
@@ -499,7 +499,7 @@ TEST(CompactionRest, KeepsUpWithManyLogsOnASlowDisk) {
       if (due() == 0) continue;
       now += step;
       done += 1;
-      now += compaction_rest(step, due());
+      now += merge_rest(step, due());
       ASSERT_LT(due(), 64u) << now.count() << " us";
     }
   }

@@ -18,8 +18,7 @@ TEST(InputRegistry, EveryFolderIsInTheList) {
   folders.push_back(OneWire::kType);
   for (const auto& entry :
        std::filesystem::directory_iterator(DUNLIN_SOURCE_DIR "/common/inputs/drivers")) {
-    if (entry.is_directory() && entry.path().filename() != "presets")
-      folders.push_back(entry.path().filename());
+    folders.push_back(entry.path().filename());
   }
   EXPECT_THAT(input_types(), ::testing::UnorderedElementsAreArray(folders));
 }

@@ -67,7 +67,7 @@ TEST_F(FollowerTest, GoesOnAfterCompactionAndARestart) {
   for (int i = 0; i < 40; ++i) append(1);
   EXPECT_NE(take(), "");
   for (int i = 0; i < 40; ++i) append(1);
-  while (*store_->compact_step() > 0) {
+  while (*store_->merge_step() > 0) {
   }
   follower_ = *Follower::open(path_);  // a restart
   EXPECT_EQ(take().substr(0, 6), "41 42 ");

@@ -100,7 +100,7 @@ TEST_F(IndexedHead, AnswersMatchAModelWhateverTheAgeOfTheIndex) {
     if (random.below(8) == 0) update(random.below(2) == 0);
     if (random.below(60) == 0) add_device();
     ASSERT_TRUE(random.below(70) != 0 || test::compact_all(*store_).ok());
-    ASSERT_TRUE(store_->compact_step().ok());
+    ASSERT_TRUE(store_->merge_step().ok());
     expect_right(random.below(2) == 0 ? room : random.below(30));
   }
 }

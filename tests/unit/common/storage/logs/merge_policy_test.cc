@@ -81,7 +81,7 @@ TEST(ChooseMerge, MergesAckedAndUnackedEntriesSeparately) {
   spans.all[40].on_its_way = true;
   const MergeChoice waits = choose(spans);
   EXPECT_EQ(range(waits), (Range{0, 0}));
-  EXPECT_EQ(waits.resume, 1U);  // the next compaction step looks at these segments again
+  EXPECT_EQ(waits.resume, 1U);  // the next merge step looks at these segments again
   spans.all[40].acked = true;
   spans.all[40].on_its_way = false;
   EXPECT_EQ(range(choose(spans)), (Range{0, 70}));
@@ -115,7 +115,7 @@ TEST(ChooseMerge, ARunThatTheWindowCutsIsSeenAsAWhole) {
   EXPECT_EQ(cut.begin, cut.end);
   EXPECT_EQ(cut.resume, 501U);
   EXPECT_EQ(range(choose(Spans().add(100), false)), (Range{0, 100}));
-  // Compaction must move on through the log even if it saw too few segments to merge.
+  // The merger must move on through the log even if it saw too few segments to merge.
   EXPECT_GT(choose(Spans().add(10), false).resume, 1U);
 }
 
@@ -166,9 +166,9 @@ TEST(Contained, FindsSpansThatLieInsideAnotherSpan) {
   EXPECT_EQ(contained(std::vector{span(1, 5), span(4, 9)}), Found{});
 }
 
-TEST(CompactionQueue, ALogIsDueAfterEnoughSmallWrites) {
+TEST(MergeQueue, ALogIsDueAfterEnoughSmallWrites) {
   const LogId log{{}, Epoch{1}, kSamplesTrack};
-  CompactionQueue queue(4);
+  MergeQueue queue(4);
   for (int n = 1; n <= 3; ++n) queue.stored(log, static_cast<Seq>(n), 250);
   queue.stored(log, 4, 20'000);
   EXPECT_EQ(queue.next(), nullptr);
@@ -183,9 +183,9 @@ TEST(CompactionQueue, ALogIsDueAfterEnoughSmallWrites) {
   EXPECT_EQ(queue.from(log), 8000 - kSegmentEntriesMax);
 }
 
-TEST(CompactionQueue, LooksAgainFromWhereALogWasRolledBack) {
+TEST(MergeQueue, LooksAgainFromWhereALogWasRolledBack) {
   const LogId log{{}, Epoch{1}, kSamplesTrack};
-  CompactionQueue queue(4);
+  MergeQueue queue(4);
   queue.looked(log, 900, true);
   queue.rolled_back(log, 1000);
   EXPECT_EQ(queue.from(log), 900U);
@@ -193,8 +193,8 @@ TEST(CompactionQueue, LooksAgainFromWhereALogWasRolledBack) {
   EXPECT_EQ(queue.from(log), 701U);
 }
 
-TEST(CompactionQueue, ALogOfSmallSegmentsIsDueAtTheStart) {
-  CompactionQueue queue(4);
+TEST(MergeQueue, ALogOfSmallSegmentsIsDueAtTheStart) {
+  MergeQueue queue(4);
   queue.add({{}, Epoch{1}, kSamplesTrack}, 3, 750);
   queue.add({{}, Epoch{2}, kSamplesTrack}, 1000, 20'000'000);
   EXPECT_EQ(queue.next(), nullptr);

@@ -1,4 +1,4 @@
-// Tests that compaction reduces the number of segments in a LogStore and has no other visible
+// Tests that merging reduces the number of segments in a LogStore and has no other visible
 // effect.
 #include "common/storage/logs/segment_merger.h"
 
@@ -19,23 +19,23 @@ constexpr std::size_t kMergedAtOnce = 8;
 const StreamSchema kClimate{
     "climate", {{"temperature", FieldType::decimal, "", 2}, {"humidity", FieldType::int64, "", 0}}};
 
-class CompactorTest : public fleet::FleetTest {
+class SegmentMergerTest : public fleet::FleetTest {
  protected:
-  CompactorTest() { open({.fan_in = kMergedAtOnce}); }
+  SegmentMergerTest() { open({.fan_in = kMergedAtOnce}); }
 
-  void open(CompactionPolicy policy) {
+  void open(MergePolicy policy) {
     store_.reset();
     const LogStore::Options options{
-        .path = path_, .fresh_epoch = Epoch{1}, .compaction = std::move(policy)};
+        .path = path_, .fresh_epoch = Epoch{1}, .merging = std::move(policy)};
     store_ =
         std::make_unique<LogStore>(*LogStore::open(options, own_key_->node(), *verifier_, nullptr));
   }
 
-  // Compacts until nothing is left to do. Returns by how many segments the store shrank.
-  std::uint64_t compact() {
+  // Merges until nothing is left to do. Returns by how many segments the store shrank.
+  std::uint64_t merge_segments() {
     std::uint64_t fewer = 0;
-    for (int n = 0; store_->compactions_due() > 0; ++n) {
-      const Result<std::uint64_t> step = store_->compact_step();
+    for (int n = 0; store_->merges_due() > 0; ++n) {
+      const Result<std::uint64_t> step = store_->merge_step();
       EXPECT_TRUE(step.ok()) << step.error().message();
       EXPECT_LT(n, 1000) << "it goes round and round";
       if (n == 1000 || !step.ok()) break;
@@ -122,7 +122,7 @@ class CompactorTest : public fleet::FleetTest {
 };
 
 // Stores a log in pieces of any size and order, with gaps and overlaps.
-TEST_F(CompactorTest, MergingLeavesTheEntriesUnchanged) {
+TEST_F(SegmentMergerTest, MergingLeavesTheEntriesUnchanged) {
   fleet::Origin origin(*store_, 5);
   origin.define(1, 1, kClimate);
   origin.define(2, 1, {"noise", {{"level", FieldType::int64, "", 0}}});
@@ -153,7 +153,7 @@ TEST_F(CompactorTest, MergingLeavesTheEntriesUnchanged) {
     origin.store(piece.first, piece.last);
     if (n % 50 != 0) continue;
     const Seen seen = see(origin);
-    compact();
+    merge_segments();
     EXPECT_TRUE(see(origin) == seen);
     expect_sums();
   }
@@ -161,7 +161,7 @@ TEST_F(CompactorTest, MergingLeavesTheEntriesUnchanged) {
   const std::int64_t count = segments();
   EXPECT_GT(count, 20);
   open({.fan_in = 4});
-  EXPECT_GT(compact(), 0U);
+  EXPECT_GT(merge_segments(), 0U);
   EXPECT_LT(segments(), count);
   EXPECT_TRUE(see(origin) == seen);
   expect_sums();
@@ -170,7 +170,7 @@ TEST_F(CompactorTest, MergingLeavesTheEntriesUnchanged) {
   EXPECT_EQ(store_->fork_count().value(), 0U);
 }
 
-TEST_F(CompactorTest, TheIndexOfAMergedSegmentCoversAllItsEntries) {
+TEST_F(SegmentMergerTest, TheIndexOfAMergedSegmentCoversAllItsEntries) {
   fleet::Origin origin(*store_, 5);
   origin.define(1, 1, kClimate);
   for (int n = 0; n < 8; ++n) {
@@ -180,16 +180,16 @@ TEST_F(CompactorTest, TheIndexOfAMergedSegmentCoversAllItsEntries) {
   const std::int64_t low = query("SELECT min(time_min) FROM segments WHERE readings > 0");
   const std::int64_t high = query("SELECT max(time_max) FROM segments");
   const std::int64_t id = query("SELECT max(id) FROM segments");
-  EXPECT_EQ(compact(), 7U);
+  EXPECT_EQ(merge_segments(), 7U);
   EXPECT_EQ(segments("readings = 16 AND first = 1 AND last = 8 AND time_min = " +
                      std::to_string(low) + " AND time_max = " + std::to_string(high) +
                      " AND id = " + std::to_string(id) + " AND hex(streams) = '8101'"),
             1);
-  EXPECT_EQ(compact(), 0U);
+  EXPECT_EQ(merge_segments(), 0U);
 }
 
 // Stores 20,000 simulated readings, a second apart, and flushes each one separately.
-TEST_F(CompactorTest, SingleReadingsCompactToAboutTheSizeOfBatches) {
+TEST_F(SegmentMergerTest, SingleReadingsMergeToAboutTheSizeOfBatches) {
   open({});
   const auto write = [&](std::uint8_t device, std::size_t rows) {
     const auto key = simulation::light_key(device);
@@ -209,7 +209,7 @@ TEST_F(CompactorTest, SingleReadingsCompactToAboutTheSizeOfBatches) {
       waiting.push_back(build_segments(log, before, 0, entry, signer)->front());
       if (waiting.size() < 100 && seq < 20'000 / rows) continue;
       EXPECT_TRUE(store_->commit({.segments = std::exchange(waiting, {})}).ok());
-      compact();
+      merge_segments();
     }
     return static_cast<double>(store_->log_bytes(log));
   };
@@ -218,7 +218,7 @@ TEST_F(CompactorTest, SingleReadingsCompactToAboutTheSizeOfBatches) {
   EXPECT_LT(write(2, 1), 1.2 * batch);
 }
 
-TEST_F(CompactorTest, ListedSegmentsStayUntilReleased) {
+TEST_F(SegmentMergerTest, ListedSegmentsStayUntilReleased) {
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 40; ++n) {
     append(origin);
@@ -226,7 +226,7 @@ TEST_F(CompactorTest, ListedSegmentsStayUntilReleased) {
   }
   const auto old = *store_->oldest(origin.log(), 700);
   ASSERT_GE(old.size(), 3U);
-  EXPECT_GT(compact(), 20U);
+  EXPECT_GT(merge_segments(), 20U);
   std::vector<Release> releases;
   std::uint64_t bytes = 0;
   for (const OldSegment& segment : old) {
@@ -238,18 +238,18 @@ TEST_F(CompactorTest, ListedSegmentsStayUntilReleased) {
   EXPECT_EQ(store_->log_bytes(origin.log()), held - bytes);
   EXPECT_EQ(store_->state(origin.log())->held().intervals().front().first, old.size() + 1);
   expect_sums();
-  // Compaction skips segments that oldest() has listed for deletion, but only for a while.
+  // The merger skips segments that oldest() has listed for deletion, but only for a while.
   (void)*store_->oldest(origin.log(), 1);
   for (int n = 0; n < 80; ++n) {
     append(origin);
     origin.flush();
   }
-  compact();
+  merge_segments();
   EXPECT_GT(store_->oldest(origin.log(), 1)->front().release.interval.size(), 1U);
 }
 
 // A peer that merged its log sends a large segment, although only one entry was missing.
-TEST_F(CompactorTest, DeletesASegmentThatAnotherCovers) {
+TEST_F(SegmentMergerTest, DeletesASegmentThatAnotherCovers) {
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 20; ++n) append(origin);
   for (Seq seq = 1; seq <= 20; ++seq) {
@@ -257,25 +257,25 @@ TEST_F(CompactorTest, DeletesASegmentThatAnotherCovers) {
   }
   origin.store(1, 20);
   const auto seen = store_->load()->logs;
-  EXPECT_EQ(compact(), 19U);
+  EXPECT_EQ(merge_segments(), 19U);
   EXPECT_EQ(store_->load()->logs, seen);
   EXPECT_EQ(store_->read(origin.log(), {1, 20}, 1 << 20)->size(), 1U);
   expect_sums();
 }
 
-TEST_F(CompactorTest, ASegmentThatDoesNotReadBackStaysAsItIs) {
+TEST_F(SegmentMergerTest, ASegmentThatDoesNotReadBackStaysAsItIs) {
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 40; ++n) {
     append(origin);
     origin.flush();
   }
   tamper("UPDATE segments SET body = zeroblob(length(body)) WHERE first = 15 AND readings > 0");
-  EXPECT_GT(compact(), 20U);
+  EXPECT_GT(merge_segments(), 20U);
   EXPECT_EQ(segments("first = 15 AND last = 15 AND readings > 0"), 1);
   expect_sums();
 }
 
-TEST_F(CompactorTest, AStepThatFailsChangesNothing) {
+TEST_F(SegmentMergerTest, AStepThatFailsChangesNothing) {
   fleet::Origin origin(*store_, 5);
   origin.define(1, 1, kClimate);
   origin.define(2, 1, {"noise", {{"level", FieldType::int64, "", 0}}});
@@ -288,28 +288,28 @@ TEST_F(CompactorTest, AStepThatFailsChangesNothing) {
   {
     Connection writer = *Connection::open(path_, SQLITE_OPEN_READWRITE);
     ASSERT_TRUE(writer.execute("BEGIN IMMEDIATE").ok());
-    EXPECT_FALSE(store_->compact_step().ok());
-    EXPECT_EQ(store_->compactions_due(), 1u);
+    EXPECT_FALSE(store_->merge_step().ok());
+    EXPECT_EQ(store_->merges_due(), 1u);
   }
   EXPECT_EQ(segments(), count);
   EXPECT_TRUE(see(origin) == seen);
-  EXPECT_GT(compact(), 10U);
+  EXPECT_GT(merge_segments(), 10U);
   EXPECT_TRUE(see(origin) == seen);
 }
 
-TEST_F(CompactorTest, NoSegmentExceedsTheMaximumTimeSpan) {
+TEST_F(SegmentMergerTest, NoSegmentExceedsTheMaximumTimeSpan) {
   open({.fan_in = kMergedAtOnce, .span_max = {{kSamplesTrack, std::chrono::seconds(20)}}});
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 100; ++n) {
     append(origin);
     origin.flush();
   }
-  EXPECT_GT(compact(), 80U);
+  EXPECT_GT(merge_segments(), 80U);
   EXPECT_EQ(segments("time_max - time_min > 20000000"), 0);
 }
 
 // A reader that began before the merge continues undisturbed.
-TEST_F(CompactorTest, OpenReadersKeepTheirSnapshot) {
+TEST_F(SegmentMergerTest, OpenReadersKeepTheirSnapshot) {
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 40; ++n) {
     append(origin);
@@ -318,7 +318,7 @@ TEST_F(CompactorTest, OpenReadersKeepTheirSnapshot) {
   Connection reader = *Connection::open(path_, SQLITE_OPEN_READONLY);
   ASSERT_TRUE(reader.execute("BEGIN").ok());
   const std::int64_t before = *reader.query_integer("SELECT count(*) FROM segments");
-  EXPECT_GT(compact(), 20U);
+  EXPECT_GT(merge_segments(), 20U);
   EXPECT_EQ(*reader.query_integer("SELECT count(*) FROM segments"), before);
   EXPECT_LT(segments(), before);
 }
