@@ -1,6 +1,8 @@
 dunlin_library(series CORE
   SOURCES
     batch.cc catalog.cc cursor.cc datum.cc device_labels.cc metadata.cc time_functions.cc
+    catalog/column_layout.cc catalog/corrected_shape.cc catalog/load.cc catalog/rows.cc
+    catalog/sql_names.cc
     corrections/correction.cc corrections/correction_sql.cc corrections/correction_watch.cc
     corrections/corrector.cc corrections/points.cc corrections/replacements.cc corrections/resolver.cc
     follow/follower.cc follow/rebuilt_entries.cc follow/tail.cc rollups/rolled_points.cc
