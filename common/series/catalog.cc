@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <numeric>
 #include <tuple>
 #include <utility>
 
@@ -107,6 +108,25 @@ std::vector<const Catalog::Log*> Catalog::logs_of_device(std::string_view id_or_
   std::ranges::set_union(matches(data_->by_node, &Log::node), matches(data_->by_name, &Log::name),
                          std::back_inserter(found));
   return found;
+}
+
+Catalog::Definitions::Definitions(const std::deque<Shape>& all, std::span<const Declared> declared)
+    : all_(&all) {
+  // Ids are unique, so these two show whether they are 1, 2, 3 and so on. Those take no memory.
+  const bool dense = declared.front().id == 1 && declared.back().id == declared.size();
+  shapes_.reserve(declared.size());
+  for (const Declared& each : declared) {
+    if (!dense) ids_.push_back(each.id);
+    shapes_.push_back(each.shape);
+  }
+}
+
+void Catalog::Definitions::index_by_table() {
+  by_table_.resize(size());
+  std::iota(by_table_.begin(), by_table_.end(), 0U);
+  // The sort is stable, so the ids of each table stay in ascending order.
+  const auto table_at = [this](std::uint32_t place) { return shape_at(place)->table; };
+  std::ranges::stable_sort(by_table_, {}, table_at);
 }
 
 Catalog::Definitions::Iterator Catalog::Definitions::find(std::uint64_t id) const {

@@ -171,6 +171,18 @@ class Catalog {
       bool operator==(const Iterator&) const = default;
     };
 
+    struct Declared {
+      std::uint64_t id;
+      std::uint32_t shape;  // an index in Data::shapes
+      auto operator<=>(const Declared&) const = default;
+    };
+
+    Definitions() = default;
+    // `all` must outlive this. `declared` is sorted and not empty, and has each id once.
+    Definitions(const std::deque<Shape>& all, std::span<const Declared> declared);
+    // Call it once the schemas have their tables, and before a search by stream or table.
+    void index_by_table();
+
     std::size_t size() const { return shapes_.size(); }
     Iterator begin() const { return {this, 0}; }
     Iterator end() const { return {this, size()}; }
@@ -218,6 +230,30 @@ class Catalog {
   static constexpr std::size_t kColumnsMax = 1900;  // SQLite allows 2,000
 
   static constexpr std::size_t kBootsMax = 100'000;  // of one node; further boots have no time
+
+  // One epoch of a node. Its logs share their definitions and boots.
+  struct Origin {
+    NodeId node;
+    Epoch epoch;
+    auto operator<=>(const Origin&) const = default;
+  };
+
+  // All that a catalog knows. The parts in catalog/ fill it, and nobody else can reach it.
+  struct Data {
+    std::map<std::string, Stream> streams, tables;
+    std::set<NodeId> over_quota;
+    bool has_history = false, partial = false;
+    DeviceScope scope;
+    std::deque<Shape> shapes;
+    std::map<std::string_view, const Stream*> by_written_name;
+    std::map<Origin, Definitions> definitions;
+    std::map<Origin, Boots> boots;
+    std::vector<Log> logs;
+    std::vector<const Log*> by_node, by_name;                       // all logs, sorted
+    std::map<std::string, std::string, std::less<>> present_names;  // by former name
+    std::vector<std::size_t> with_estimates;
+    std::shared_ptr<const Corrections> corrections;
+  };
 
   // Builds the catalog from the tables `streams`, `anchors` and `logs` and the view `nodes`.
   // Leaves out definitions beyond a node's quota (log/stream_quota.h), purged ones, and those of a
@@ -276,27 +312,6 @@ class Catalog {
   CorrectionCache& correction_cache() const;
 
  private:
-  struct Origin {
-    NodeId node;
-    Epoch epoch;
-    auto operator<=>(const Origin&) const = default;
-  };
-  class Builder;
-  struct Data {
-    std::map<std::string, Stream> streams, tables;
-    std::set<NodeId> over_quota;
-    bool has_history = false, partial = false;
-    DeviceScope scope;
-    std::deque<Shape> shapes;
-    std::map<std::string_view, const Stream*> by_written_name;
-    std::map<Origin, Definitions> definitions;
-    std::map<Origin, Boots> boots;
-    std::vector<Log> logs;
-    std::vector<const Log*> by_node, by_name;                       // all logs, sorted
-    std::map<std::string, std::string, std::less<>> present_names;  // by former name
-    std::vector<std::size_t> with_estimates;
-    std::shared_ptr<const Corrections> corrections;
-  };
   explicit Catalog(std::shared_ptr<const Data> data);
 
   std::shared_ptr<const Data> data_;
