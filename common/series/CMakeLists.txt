@@ -1,8 +1,11 @@
 dunlin_library(series CORE
   SOURCES
     batch.cc catalog.cc cursor.cc datum.cc device_labels.cc metadata.cc time_functions.cc
-    catalog/column_layout.cc catalog/corrected_shape.cc catalog/load.cc catalog/rows.cc
-    catalog/sql_names.cc
+    catalog/boot_list.cc catalog/column_layout.cc catalog/corrected_shape.cc
+    catalog/definition_quota.cc catalog/definition_reader.cc catalog/filter.cc
+    catalog/kind_ranking.cc catalog/live_catalogs.cc catalog/load.cc catalog/log_index.cc
+    catalog/log_list.cc catalog/rows.cc catalog/shape_pool.cc catalog/sql_names.cc
+    catalog/stream_tables.cc
     corrections/correction.cc corrections/correction_sql.cc corrections/correction_watch.cc
     corrections/corrector.cc corrections/points.cc corrections/replacements.cc corrections/resolver.cc
     follow/follower.cc follow/rebuilt_entries.cc follow/tail.cc rollups/rolled_points.cc
