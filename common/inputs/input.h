@@ -40,27 +40,51 @@ struct Discard {
   std::string text;  // says what was left out, and why
 };
 
-// Receives the readings of all drivers. Thread-safe.
-class InputSink {
+// Receives the batches of SelfDefiningStreams, and may clean each reading before it joins one.
+class BatchSink {
  public:
-  virtual ~InputSink() = default;
-
-  virtual Stamp now() = 0;
+  virtual ~BatchSink() = default;
 
   // Appends readings to the log. Each row must have one value for each field of `schema`. An
   // unknown stream name defines a new stream. New fields or changed types create a new version of
   // the stream.
   //
   // Blocks while the log has no room. Returns `storage_full` and stores nothing when the disk limit
-  // is reached. Returns `closed` when the agent stops. An error with the reason `fields_dropped`
+  // is reached. Returns `closed` when the node stops. An error with the reason `fields_dropped`
   // means that the stream had no room for some fields, and that the others are stored.
   virtual Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) = 0;
 
   // Like append(), but skips readings whose time and values are in the log already. Each row must
-  // have a time. Call position() first.
+  // have a time. An input calls InputSink::position() first.
   virtual Result<void> append_new(const StreamSchema& schema, Rows rows) {
     return append(schema, std::move(rows), false);
   }
+
+  // Drivers do not call the next five functions; SelfDefiningStreams and hand_over() do.
+  virtual bool cleans() const { return false; }
+  // Applies the input's cleaning steps (inputs/cleaning/steps.h).
+  // Returns false if they drop the reading.
+  virtual bool clean(Reading&) { return true; }
+  // Applies the input's deadband. Returns false if it drops the cleaned reading.
+  virtual bool is_news(const Reading&, const Stamp&) { return true; }
+  // Makes the deadband forget its values, because a reading that it has passed was not stored.
+  virtual void forget_news() {}
+  // Returns whether the input may use a stream that it has not used in this run. `quota_left` says
+  // whether the input's own quota has room for it.
+  virtual bool admits(const std::string& /*stream*/, bool quota_left) { return quota_left; }
+
+  // Logs a malformed line, row or file, and adds `times` to the input's error count. `where` is the
+  // position of the error, such as "data.csv:17".
+  virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
+
+  // Says that stored readings may have wrong times. The status shows `why` for a day.
+  virtual void doubt_times(const std::string& /*why*/) {}
+};
+
+// Receives the readings of all drivers, and what they say about their sensors. Thread-safe.
+class InputSink : public BatchSink {
+ public:
+  virtual Stamp now() = 0;
 
   // Returns the position up to which a source, such as a file, has been read and stored. A driver
   // resumes from there after a restart; see Rows::reached().
@@ -75,22 +99,8 @@ class InputSink {
   };
   virtual Result<Home> home() { return Home(); }
 
-  // Drivers do not call the next five functions; SelfDefiningStreams and hand_over() do.
-  virtual bool cleans() const { return false; }
-  // Applies the input's cleaning steps (steps.h). Returns false if they drop the reading.
-  virtual bool clean(Reading&) { return true; }
-  // Applies the input's deadband (deadband.h). Returns false if it drops the cleaned reading.
-  virtual bool is_news(const Reading&, const Stamp&) { return true; }
-  // Makes the deadband forget its values, because a reading that it has passed was not stored.
-  virtual void forget_news() {}
+  // The cleaning steps call this function. Drivers do not.
   virtual void discarded(const Discard&) {}
-  // Returns whether the input may use a stream that it has not used in this run. `quota_left` says
-  // whether the input's own quota has room for it.
-  virtual bool admits(const std::string& /*stream*/, bool quota_left) { return quota_left; }
-
-  // Logs a malformed line, row or file, and adds `times` to the input's error count. `where` is the
-  // position of the error, such as "data.csv:17".
-  virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
 
   // Passes a raw message to a running test of the input. Call it before the readings and
   // errors that `raw` causes. `source` is a topic, a sender or a register, and may be empty.
@@ -103,9 +113,6 @@ class InputSink {
   // Says that the settings are known to be right, but that the first reading may take this long.
   // Duration::max() means that this machine may have no such sensor at all.
   virtual void may_be_quiet(Duration) {}
-
-  // Says that stored readings may have wrong times. The status shows `why` for a day.
-  virtual void doubt_times(const std::string& /*why*/) {}
 
   // Sets whether the readings that append_new() skips may be new ones. The status counts those.
   virtual void doubt_copies(bool) {}

@@ -34,7 +34,7 @@ Rows widened(const Rows& rows, std::size_t fields) {
 }
 
 // Passes rows one by one through the sink's cleaning steps.
-Result<void> hand_over_readings(InputSink& sink, const StreamSchema& schema, const Rows& rows,
+Result<void> hand_over_readings(BatchSink& sink, const StreamSchema& schema, const Rows& rows,
                                 bool provisional, const std::string& where) {
   SelfDefiningStreams streams;
   for (std::size_t row = 0; row < rows.size(); ++row) {
@@ -54,7 +54,7 @@ Result<void> hand_over_readings(InputSink& sink, const StreamSchema& schema, con
 
 }  // namespace
 
-Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool provisional,
+Result<void> hand_over(BatchSink& sink, const StreamSchema& schema, Rows rows, bool provisional,
                        const std::string& where) {
   if (rows.empty()) return {};
   if (sink.cleans()) return hand_over_readings(sink, schema, rows, provisional, where);
@@ -199,7 +199,7 @@ Result<void> SelfDefiningStreams::charge(const Stream& stream, const Changes& ch
 
 // Fills in what the stream's fields lack. Needs the field indexes that place() computed.
 Result<void> SelfDefiningStreams::learn_metadata(Stream& stream, Reading& reading,
-                                                 InputSink& sink) {
+                                                 BatchSink& sink) {
   bool charged = false;
   for (std::size_t i = 0; i < positions_.size(); ++i) {
     const Field& said = reading.values[i].field;
@@ -296,7 +296,7 @@ Result<void> SelfDefiningStreams::check_text(const Reading& reading) {
           "the reading has more than 16 KiB of text; shorten " + excerpt(longest->field.name)};
 }
 
-Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, InputSink& sink) {
+Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, BatchSink& sink) {
   repeated_hour_.resolve(reading, stamp.utc());
   if (times_ == Times::recorded && reading.time_us && !has_own_time(reading, stamp))
     return {Errc::malformed,
@@ -315,7 +315,7 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   return added;
 }
 
-Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp, InputSink& sink) {
+Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp, BatchSink& sink) {
   if (refuses_long_texts_) DUNLIN_TRY(check_text(reading));
   check_time(reading, stamp);
   const bool quota_left = defined_ < kInputNewStreamsMax;
@@ -399,7 +399,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   return {};
 }
 
-Result<void> SelfDefiningStreams::flush(Stream& stream, InputSink& sink) {
+Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
   if (stream.rows.empty()) return {};
   Rows rows = std::exchange(stream.rows, Rows(stream.schema.fields.size()));
   stream.text_bytes = 0;
@@ -437,7 +437,7 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, InputSink& sink) {
   return {};
 }
 
-Result<void> SelfDefiningStreams::make_room(InputSink& sink) {
+Result<void> SelfDefiningStreams::make_room(BatchSink& sink) {
   if (defined_ < kInputDefinitionsMax / 4) return {};
   const Result<void> flushed = flush(sink);
   streams_.clear();
@@ -445,7 +445,7 @@ Result<void> SelfDefiningStreams::make_room(InputSink& sink) {
   return flushed;
 }
 
-Result<void> SelfDefiningStreams::flush(InputSink& sink) {
+Result<void> SelfDefiningStreams::flush(BatchSink& sink) {
   Result<void> result;
   for (Stream* stream : pending_) {
     stream->queued = false;

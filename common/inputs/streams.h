@@ -39,7 +39,7 @@ class SelfDefiningStreams {
   // caller can read the source again.
   void set_source(std::string name) { source_ = std::move(name); }
 
-  // Sets whether subsequent readings may duplicate stored ones; see InputSink::append_new().
+  // Sets whether subsequent readings may duplicate stored ones; see BatchSink::append_new().
   void set_repeated(bool repeated) { repeated_ = repeated; }
   // Sets a function that sees each cleaned reading. It may remove values, and returns false to
   // drop the reading.
@@ -62,7 +62,7 @@ class SelfDefiningStreams {
   // Drops values that have an invalid name or exceed a limit, and says so in `reading.complaint`.
   // Returns `too_large` or `malformed` if no field is left, if a tag would be dropped, or if the
   // stream is refused.
-  Result<void> add(Reading& reading, const Stamp& stamp, InputSink& sink);
+  Result<void> add(Reading& reading, const Stamp& stamp, BatchSink& sink);
 
   // Returns whether add() would keep the time that the source has given to a reading.
   bool has_own_time(const Reading& reading, const Stamp& stamp) const;
@@ -76,10 +76,10 @@ class SelfDefiningStreams {
 
   // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
   // it returns is `closed`.
-  Result<void> flush(InputSink& sink);
+  Result<void> flush(BatchSink& sink);
   // Flushes and forgets all streams if they take much of the quota. Only the log's quota then
   // bounds a caller.
-  Result<void> make_room(InputSink& sink);
+  Result<void> make_room(BatchSink& sink);
 
  private:
   struct Stream {
@@ -102,7 +102,7 @@ class SelfDefiningStreams {
 
   static constexpr std::size_t kNowhere = static_cast<std::size_t>(-1);
 
-  Result<void> add_clean(Reading& reading, const Stamp& stamp, InputSink& sink);
+  Result<void> add_clean(Reading& reading, const Stamp& stamp, BatchSink& sink);
   void check_time(Reading& reading, const Stamp& stamp) const;
   bool fits_in_order(const Stream& stream, const Reading& reading);
   Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
@@ -111,9 +111,9 @@ class SelfDefiningStreams {
   static bool has_tag_as_field(const Stream& stream, const Reading& reading);
   static Field renamed_beside_tags(const Stream& stream, const Reading& reading, Field field);
   Result<void> charge(const Stream& stream, const Changes& changes);
-  Result<void> learn_metadata(Stream& stream, Reading& reading, InputSink& sink);
+  Result<void> learn_metadata(Stream& stream, Reading& reading, BatchSink& sink);
   void append_row(Stream& stream, const Reading& reading, std::int64_t time_us);
-  Result<void> flush(Stream& stream, InputSink& sink);
+  Result<void> flush(Stream& stream, BatchSink& sink);
 
   const Times times_;
   bool refuses_long_texts_;
@@ -134,7 +134,7 @@ class SelfDefiningStreams {
 
 // Cleans and appends one batch. If the sink refuses, reports the error at `where` and drops the
 // batch. The only error returned is `closed`.
-Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool provisional,
+Result<void> hand_over(BatchSink& sink, const StreamSchema& schema, Rows rows, bool provisional,
                        const std::string& where);
 
 }  // namespace dunlin::inputs

@@ -17,7 +17,7 @@ namespace dunlin::api {
 
 // Appends the readings in the body of one request while it arrives: line protocol, or else JSON of
 // up to 1 MiB. Its memory does not depend on the size of line protocol. For one thread at a time.
-class PostedBody final : private inputs::InputSink {
+class PostedBody final : private inputs::BatchSink {
  public:
   struct Options {
     bool gzip = false;
@@ -72,10 +72,8 @@ class PostedBody final : private inputs::InputSink {
   std::vector<std::uint32_t> count_copies(const StreamSchema& schema, const Rows& rows);
   void refuse(std::uint64_t line, const std::string& error);
 
-  inputs::Stamp now() override { return stamp_; }
   Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override;
   void report(const std::string&, const Error&, std::uint64_t) override {}
-  void waiting(std::optional<std::chrono::microseconds>) override {}
 
   feature::Appender& appender_;
   const Options options_;
