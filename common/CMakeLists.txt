@@ -6,6 +6,7 @@ set(layers
     security
     storage
     formats
+    ingest
     series
     query query/output query/export
     rules
@@ -16,8 +17,8 @@ set(layers
     client
     daemon
     feature
-    inputs
-    api)
+    api
+    inputs)
 foreach(folder ${layers})
   add_subdirectory(${folder})
 endforeach()

@@ -86,7 +86,7 @@ RowIdentity identity_of(const StreamSchema& schema, const Rows& rows, std::size_
 class Counter final : public inputs::InputSink {
  public:
   explicit Counter(StoreNew store = {}) : store_(std::move(store)) {}
-  inputs::Stamp now() override { return {utc_now(), false}; }
+  ingest::Stamp now() override { return {utc_now(), false}; }
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
     for (std::size_t row = 0; row < rows.size(); ++row) {
       first_us = std::min(first_us, rows.time(row));

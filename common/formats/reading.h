@@ -31,7 +31,7 @@ struct Reading {
   // Why a value or the time could not be used as received. The rest of the reading is stored. The
   // caller, who knows the line or topic, reports the complaint.
   std::optional<Error> complaint;
-  // Set for a local time near the end of daylight saving, until inputs::RepeatedHour has chosen its
+  // Set for a local time near the end of daylight saving, until ingest::RepeatedHour has chosen its
   // occurrence. See TimeZone::to_utc().
   std::optional<Duration> repeats_after = {};
 

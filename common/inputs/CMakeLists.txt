@@ -36,7 +36,7 @@ file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/common/inputs/presets.inc
 
 dunlin_library(inputs
   SOURCES
-    intake.cc schedule.cc waiter.cc
+    hand_over.cc intake.cc schedule.cc waiter.cc
     cleaning/cleaned_input.cc cleaning/deadband.cc cleaning/field_map.cc cleaning/name_pattern.cc
     cleaning/reading_filter.cc cleaning/recent_messages.cc cleaning/steps.cc cleaning/unit_conversion.cc
     hardware/attach.cc hardware/chips.cc hardware/machine.cc hardware/sensors.cc hardware/serial_port.cc
@@ -46,9 +46,5 @@ dunlin_library(inputs
     settings/logins.cc settings/presets.cc settings/registry.cc settings/settings_check.cc
     trial/answers.cc trial/reading_text.cc trial/trial.cc
     ${drivers}
-  DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
+  DEPS dunlin::ingest dunlin::daemon dunlin::fleet Threads::Threads
   PRIVATE_DEPS dunlin::http dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)
-# Each reading passes this part, also one from the HTTP API.
-dunlin_library(input_streams
-  SOURCES repeated_hour.cc streams.cc
-  DEPS dunlin::formats dunlin::log)

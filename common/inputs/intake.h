@@ -7,7 +7,8 @@
 #include "common/core/log/tags.h"
 #include "common/formats/lines.h"
 #include "common/formats/parser.h"
-#include "common/inputs/streams.h"
+#include "common/ingest/streams.h"
+#include "common/inputs/input.h"
 
 namespace dunlin::inputs {
 

@@ -11,7 +11,7 @@ namespace dunlin::fuzz {
 // Checks that readings match their stream's schema and survive an encode/decode round trip.
 class ReadingSink final : public inputs::InputSink {
  public:
-  inputs::Stamp now() override { return {1'700'000'000'000'000, false}; }
+  ingest::Stamp now() override { return {1'700'000'000'000'000, false}; }
 
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
     DUNLIN_CHECK(!rows.empty());
@@ -51,7 +51,7 @@ inline inputs::InputFormat input_format(std::string_view keys) {
 // Parses a text in two chunks, as if it came from a connection.
 inline void take_lines(const inputs::InputFormat& format, std::string_view text) {
   ReadingSink sink;
-  inputs::SelfDefiningStreams streams;
+  ingest::SelfDefiningStreams streams;
   inputs::Intake intake(format, "fuzz", streams, sink);
   DUNLIN_CHECK(intake.feed(text.substr(0, text.size() / 2)).ok());
   DUNLIN_CHECK(intake.feed(text.substr(text.size() / 2)).ok());

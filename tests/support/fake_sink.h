@@ -30,7 +30,7 @@ class FakeSink : public inputs::InputSink {
     std::uint64_t times = 1;
   };
 
-  inputs::Stamp now() override {
+  ingest::Stamp now() override {
     const std::lock_guard lock(mutex_);
     return stamp_;
   }
@@ -68,7 +68,7 @@ class FakeSink : public inputs::InputSink {
   }
   void waiting(std::optional<std::chrono::microseconds>) override {}
 
-  void set_now(inputs::Stamp stamp) {
+  void set_now(ingest::Stamp stamp) {
     const std::lock_guard lock(mutex_);
     stamp_ = stamp;
   }
@@ -140,7 +140,7 @@ class FakeSink : public inputs::InputSink {
   }
 
   mutable std::mutex mutex_;
-  inputs::Stamp stamp_{1'700'000'000'000'000, false};
+  ingest::Stamp stamp_{1'700'000'000'000'000, false};
   std::function<Result<void>(const StreamSchema&)> refuse_;
   std::vector<Batch> batches_;
   std::map<std::string, SourcePosition> positions_;

@@ -207,7 +207,7 @@ Result<void> PostedBody::take_json() {
     if (reading.stream.empty())
       return {Errc::invalid_argument, "name the stream in the URL, as in /v1/readings?stream=air"};
     DUNLIN_TRY(check_stream_name(reading.stream));
-    DUNLIN_TRY(inputs::SelfDefiningStreams::check_text(reading));
+    DUNLIN_TRY(ingest::SelfDefiningStreams::check_text(reading));
   }
   for (std::size_t i = 0; i < readings.size() && state_.ok(); ++i) add(0, readings[i]);
   return {};

@@ -11,13 +11,13 @@
 #include "common/formats/gunzip.h"
 #include "common/formats/line_protocol.h"
 #include "common/http/message.h"
-#include "common/inputs/streams.h"
+#include "common/ingest/streams.h"
 
 namespace dunlin::api {
 
 // Appends the readings in the body of one request while it arrives: line protocol, or else JSON of
 // up to 1 MiB. Its memory does not depend on the size of line protocol. For one thread at a time.
-class PostedBody final : private inputs::BatchSink {
+class PostedBody final : private ingest::BatchSink {
  public:
   struct Options {
     bool gzip = false;
@@ -78,14 +78,14 @@ class PostedBody final : private inputs::BatchSink {
   feature::Appender& appender_;
   const Options options_;
   const std::int64_t factor_;  // multiplies the times of lines, for minutes and hours
-  inputs::Stamp stamp_;
+  ingest::Stamp stamp_;
   std::optional<formats::Gunzip> gunzip_;
   Format format_;
   std::string text_;  // the JSON or the held lines so far, or the blanks before the format is known
   enum class Pass { hold, check, store };  // only Options::all_or_none needs the first two
   Pass pass_ = options_.all_or_none ? Pass::hold : Pass::store;
   formats::LineProtocolReader lines_;
-  inputs::SelfDefiningStreams streams_{inputs::SelfDefiningStreams::Times::believed};
+  ingest::SelfDefiningStreams streams_{ingest::SelfDefiningStreams::Times::believed};
   static constexpr std::size_t kRoomCheckBytes = 1 << 20;
   std::size_t unchecked_ = kRoomCheckBytes;  // bytes since Appender::check_room()
   std::map<Hash, std::uint32_t> copies_;     // counts the recent readings, for `skip_known`

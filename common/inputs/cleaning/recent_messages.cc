@@ -4,7 +4,7 @@
 #include <ostream>
 
 #include "common/base/sha256.h"
-#include "common/inputs/repeated_hour.h"
+#include "common/ingest/repeated_hour.h"
 
 namespace dunlin::inputs {
 
@@ -75,7 +75,7 @@ RecentMessages::Kind RecentMessages::note(const Message& message, const Reading&
   const Seen now{short_hash(message.source),
                  short_hash(message.payload),
                  values_hash_of(timed),
-                 is_list ? 0 : series_hash_of(timed),
+                 is_list ? 0 : ingest::series_hash_of(timed),
                  field_bits_of(timed),
                  *timed.time_us,
                  message.arrival,

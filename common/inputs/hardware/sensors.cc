@@ -5,9 +5,9 @@
 #include "common/formats/field_spec.h"
 #include "common/formats/number.h"
 #include "common/formats/text.h"
+#include "common/ingest/streams.h"
 #include "common/inputs/hardware/sysfs.h"
 #include "common/inputs/schedule.h"
-#include "common/inputs/streams.h"
 
 namespace dunlin::inputs {
 

@@ -18,11 +18,11 @@
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"
+#include "common/ingest/streams.h"
 #include "common/inputs/sampling/backlogs.h"
 #include "common/inputs/sampling/delivered_inputs.h"
 #include "common/inputs/sampling/mixed_fields.h"
 #include "common/inputs/sampling/silent_series.h"
-#include "common/inputs/streams.h"
 #include "common/inputs/trial/reading_text.h"
 #include "common/node/node.h"
 

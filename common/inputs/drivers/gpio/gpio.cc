@@ -8,8 +8,8 @@
 #include "common/base/os/files.h"
 #include "common/formats/field_spec.h"
 #include "common/inputs/cleaning/steps.h"
+#include "common/inputs/hand_over.h"
 #include "common/inputs/schedule.h"
-#include "common/inputs/streams.h"
 
 namespace dunlin::inputs {
 

@@ -11,9 +11,9 @@
 #include "common/core/log/limits.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/number.h"
+#include "common/inputs/hand_over.h"
 #include "common/inputs/input.h"
 #include "common/inputs/schedule.h"
-#include "common/inputs/streams.h"
 
 namespace dunlin::inputs {
 

@@ -17,9 +17,9 @@
 #include "common/formats/number.h"
 #include "common/inputs/cleaning/steps.h"
 #include "common/inputs/drivers/modbus/modbus_link.h"
+#include "common/inputs/hand_over.h"
 #include "common/inputs/input.h"
 #include "common/inputs/schedule.h"
-#include "common/inputs/streams.h"
 
 namespace dunlin::inputs {
 

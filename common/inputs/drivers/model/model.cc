@@ -5,9 +5,9 @@
 
 #include "common/formats/time_format.h"
 #include "common/inputs/drivers/model/greenhouse.h"
+#include "common/inputs/hand_over.h"
 #include "common/inputs/input.h"
 #include "common/inputs/schedule.h"
-#include "common/inputs/streams.h"
 
 namespace dunlin::inputs {
 

@@ -4,8 +4,8 @@
 #include <atomic>
 #include <filesystem>
 
+#include "common/ingest/streams.h"
 #include "common/inputs/sampling/sampler.h"
-#include "common/inputs/streams.h"
 #include "common/node/node.h"
 #include "tests/support/eventually.h"
 #include "tests/support/log_file.h"

@@ -2,15 +2,17 @@
 
 #include <cstddef>
 #include <functional>
+#include <optional>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/formats/reading.h"
-#include "common/inputs/input.h"
-#include "common/inputs/repeated_hour.h"
+#include "common/ingest/batch_sink.h"
+#include "common/ingest/repeated_hour.h"
 
-namespace dunlin::inputs {
+namespace dunlin::ingest {
 
 // The reason of the error with which SelfDefiningStreams refuses a new stream for lack of room.
 inline constexpr char kTooManyStreams[] = "too_many_streams";
@@ -43,7 +45,7 @@ class SelfDefiningStreams {
   void set_repeated(bool repeated) { repeated_ = repeated; }
   // Sets a function that sees each cleaned reading. It may remove values, and returns false to
   // drop the reading.
-  void keep_if(std::function<bool(Reading&)> keeps) { keeps_ = std::move(keeps); }
+  void keep_if(std::function<bool(formats::Reading&)> keeps) { keeps_ = std::move(keeps); }
   RepeatedHour& repeated_hour() { return repeated_hour_; }
 
   static constexpr std::size_t kTextBytesMax = 16 * 1024;  // limit for the text of one reading
@@ -51,7 +53,7 @@ class SelfDefiningStreams {
   static constexpr std::size_t kBatchTextBytesMax = 32 * 1024;
 
   // Returns `too_large` if a reading has more than kTextBytesMax of text.
-  static Result<void> check_text(const Reading& reading);
+  static Result<void> check_text(const formats::Reading& reading);
   // Makes add() refuse such a reading whole, as it does unless the times are `live`. Call it if a
   // live sender learns of the refusal. Other sensors keep the rest of their only copy.
   void refuse_long_texts() { refuses_long_texts_ = true; }
@@ -62,10 +64,10 @@ class SelfDefiningStreams {
   // Drops values that have an invalid name or exceed a limit, and says so in `reading.complaint`.
   // Returns `too_large` or `malformed` if no field is left, if a tag would be dropped, or if the
   // stream is refused.
-  Result<void> add(Reading& reading, const Stamp& stamp, BatchSink& sink);
+  Result<void> add(formats::Reading& reading, const Stamp& stamp, BatchSink& sink);
 
   // Returns whether add() would keep the time that the source has given to a reading.
-  bool has_own_time(const Reading& reading, const Stamp& stamp) const;
+  bool has_own_time(const formats::Reading& reading, const Stamp& stamp) const;
 
   // Returns the sink's last refusal of a batch since the last call. Without a source, add() and
   // flush() only report it.
@@ -102,24 +104,25 @@ class SelfDefiningStreams {
 
   static constexpr std::size_t kNowhere = static_cast<std::size_t>(-1);
 
-  Result<void> add_clean(Reading& reading, const Stamp& stamp, BatchSink& sink);
-  void check_time(Reading& reading, const Stamp& stamp) const;
-  bool fits_in_order(const Stream& stream, const Reading& reading);
-  Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
+  Result<void> add_clean(formats::Reading& reading, const Stamp& stamp, BatchSink& sink);
+  void check_time(formats::Reading& reading, const Stamp& stamp) const;
+  bool fits_in_order(const Stream& stream, const formats::Reading& reading);
+  Result<void> place(const Stream& stream, formats::Reading& reading, Changes& changes);
   static Result<std::size_t> place(const Stream& stream, const Field& field, Changes& changes);
-  static bool overflows(const Stream& stream, const Reading& reading);
-  static bool has_tag_as_field(const Stream& stream, const Reading& reading);
-  static Field renamed_beside_tags(const Stream& stream, const Reading& reading, Field field);
+  static bool overflows(const Stream& stream, const formats::Reading& reading);
+  static bool has_tag_as_field(const Stream& stream, const formats::Reading& reading);
+  static Field renamed_beside_tags(const Stream& stream, const formats::Reading& reading,
+                                   Field field);
   Result<void> charge(const Stream& stream, const Changes& changes);
-  Result<void> learn_metadata(Stream& stream, Reading& reading, BatchSink& sink);
-  void append_row(Stream& stream, const Reading& reading, std::int64_t time_us);
+  Result<void> learn_metadata(Stream& stream, formats::Reading& reading, BatchSink& sink);
+  void append_row(Stream& stream, const formats::Reading& reading, std::int64_t time_us);
   Result<void> flush(Stream& stream, BatchSink& sink);
 
   const Times times_;
   bool refuses_long_texts_;
   std::string source_;
   bool repeated_ = false;
-  std::function<bool(Reading&)> keeps_;
+  std::function<bool(formats::Reading&)> keeps_;
   std::optional<Error> refusal_;
   std::uint64_t stamped_ = 0;
   RepeatedHour repeated_hour_;
@@ -129,12 +132,7 @@ class SelfDefiningStreams {
   // For each value of the current reading, the index of its field in the stream.
   std::vector<std::size_t> positions_;
   // For each field of the stream, its value in the current reading.
-  std::vector<const NamedValue*> slots_;
+  std::vector<const formats::NamedValue*> slots_;
 };
 
-// Cleans and appends one batch. If the sink refuses, reports the error at `where` and drops the
-// batch. The only error returned is `closed`.
-Result<void> hand_over(BatchSink& sink, const StreamSchema& schema, Rows rows, bool provisional,
-                       const std::string& where);
-
-}  // namespace dunlin::inputs
+}  // namespace dunlin::ingest

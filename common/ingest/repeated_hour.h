@@ -5,12 +5,11 @@
 #include <unordered_map>
 
 #include "common/formats/reading.h"
-#include "common/inputs/format_names.h"
 
-namespace dunlin::inputs {
+namespace dunlin::ingest {
 
 // Returns a hash of the stream and the tags.
-std::size_t series_hash_of(const Reading& reading);
+std::size_t series_hash_of(const formats::Reading& reading);
 
 // Chooses between the two occurrences of a local time in the hour that repeats when daylight saving
 // ends. The time of arrival decides for a prompt reading, and else the order within its series.
@@ -19,9 +18,9 @@ class RepeatedHour {
  public:
   // Moves the reading to the second occurrence if it belongs there, and clears its `repeats_after`.
   // Pass all readings in the order of their source. A recording has no `arrival`.
-  void resolve(Reading& reading, std::optional<UtcMicros> arrival);
+  void resolve(formats::Reading& reading, std::optional<UtcMicros> arrival);
   // Returns whether a reading in the repeated hour has arrived too late for the clock to place it.
-  static bool needs_order(const Reading& reading, UtcMicros arrival);
+  static bool needs_order(const formats::Reading& reading, UtcMicros arrival);
 
   // These two functions carry the state over a restart. A damaged text makes the stream fail.
   void save(std::ostream& out) const;
@@ -41,4 +40,4 @@ class RepeatedHour {
   std::unordered_map<std::size_t, Series> series_;  // by the hash of stream and tags
 };
 
-}  // namespace dunlin::inputs
+}  // namespace dunlin::ingest

@@ -1,4 +1,4 @@
-#include "common/inputs/repeated_hour.h"
+#include "common/ingest/repeated_hour.h"
 
 #include <cstdlib>
 #include <istream>
@@ -7,7 +7,7 @@
 
 #include "common/base/time/wall_clock.h"
 
-namespace dunlin::inputs {
+namespace dunlin::ingest {
 
 namespace {
 
@@ -17,10 +17,10 @@ constexpr std::int64_t kJitterMicros = 60'000'000;  // readings may overtake eac
 
 }  // namespace
 
-std::size_t series_hash_of(const Reading& reading) {
+std::size_t series_hash_of(const formats::Reading& reading) {
   const std::hash<std::string> hash;
   std::size_t sum = hash(reading.stream);
-  for (const NamedValue& value : reading.values) {
+  for (const formats::NamedValue& value : reading.values) {
     if (value.is_tag() && !value.text.empty()) sum += hash(value.field.name + '=' + value.text);
   }
   return sum;
@@ -46,7 +46,7 @@ bool RepeatedHour::Series::takes_second(UtcMicros first, std::int64_t shift,
   return passed != descending;
 }
 
-void RepeatedHour::resolve(Reading& reading, std::optional<UtcMicros> arrival) {
+void RepeatedHour::resolve(formats::Reading& reading, std::optional<UtcMicros> arrival) {
   const std::optional<Duration> shift = std::exchange(reading.repeats_after, std::nullopt);
   if (!shift || !reading.time_us) return;
   UtcMicros& time = *reading.time_us;
@@ -76,7 +76,7 @@ void RepeatedHour::resolve(Reading& reading, std::optional<UtcMicros> arrival) {
   series.rows += 1;
 }
 
-bool RepeatedHour::needs_order(const Reading& reading, UtcMicros arrival) {
+bool RepeatedHour::needs_order(const formats::Reading& reading, UtcMicros arrival) {
   const std::int64_t shift = reading.repeats_after.value_or(Duration()).count();
   const std::int64_t age = arrival - reading.time_us.value_or(arrival);
   return shift > 0 && std::abs(age) >= shift / 2 && std::abs(age - shift) >= kPromptMicros;
@@ -104,4 +104,4 @@ void RepeatedHour::restore(std::istream& in) {
   }
 }
 
-}  // namespace dunlin::inputs
+}  // namespace dunlin::ingest

@@ -1,4 +1,4 @@
-#include "common/inputs/streams.h"
+#include "common/ingest/streams.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -6,8 +6,10 @@
 #include "common/formats/line_protocol.h"
 #include "tests/support/fake_sink.h"
 
-namespace dunlin::inputs {
+namespace dunlin::ingest {
 namespace {
+
+using namespace formats;
 
 using ::testing::ElementsAre;
 using ::testing::IsEmpty;
@@ -243,4 +245,4 @@ TEST_F(SelfDefiningStreamsTest, AReadingIsNeverStoredWithoutOneOfItsTags) {
 }
 
 }  // namespace
-}  // namespace dunlin::inputs
+}  // namespace dunlin::ingest

@@ -1,4 +1,4 @@
-#include "common/inputs/repeated_hour.h"
+#include "common/ingest/repeated_hour.h"
 
 #include <gtest/gtest.h>
 
@@ -7,8 +7,10 @@
 #include "common/base/time/wall_clock.h"
 #include "common/formats/time_format.h"
 
-namespace dunlin::inputs {
+namespace dunlin::ingest {
 namespace {
+
+using namespace formats;
 
 // Takes local times such as "a02:10@01:11": the sensor, its time, and perhaps the arrival in UTC.
 // Returns the times in UTC.
@@ -56,4 +58,4 @@ TEST(RepeatedHour, TheClockDecidesExceptInABacklog) {
 }
 
 }  // namespace
-}  // namespace dunlin::inputs
+}  // namespace dunlin::ingest

@@ -1,4 +1,4 @@
-#include "common/inputs/streams.h"
+#include "common/ingest/streams.h"
 
 #include <algorithm>
 #include <utility>
@@ -12,7 +12,9 @@
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"
 
-namespace dunlin::inputs {
+namespace dunlin::ingest {
+
+using namespace formats;
 
 namespace {
 
@@ -33,36 +35,7 @@ Rows widened(const Rows& rows, std::size_t fields) {
   return wide;
 }
 
-// Passes rows one by one through the sink's cleaning steps.
-Result<void> hand_over_readings(BatchSink& sink, const StreamSchema& schema, const Rows& rows,
-                                bool provisional, const std::string& where) {
-  SelfDefiningStreams streams;
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    Reading reading{.stream = schema.name};
-    for (std::size_t i = 0; i < rows.fields(); ++i) {
-      const Cell& cell = rows.cell(row, i);
-      const std::string_view text = cell.kind == Cell::Kind::text ? rows.text(cell) : "";
-      reading.values.push_back({schema.fields[i], cell, std::string(text)});
-    }
-    const Result<void> added = streams.add(reading, {rows.time(row), provisional}, sink);
-    if (!added.ok() && added.error().code == Errc::closed) return added;
-    if (!added.ok()) reading.complain(added.error());
-    if (reading.complaint) sink.report(where, *reading.complaint);
-  }
-  return streams.flush(sink);
-}
-
 }  // namespace
-
-Result<void> hand_over(BatchSink& sink, const StreamSchema& schema, Rows rows, bool provisional,
-                       const std::string& where) {
-  if (rows.empty()) return {};
-  if (sink.cleans()) return hand_over_readings(sink, schema, rows, provisional, where);
-  Result<void> result = sink.append(schema, std::move(rows), provisional);
-  if (result.ok() || result.error().code == Errc::closed) return result;
-  sink.report(where, result.error());
-  return {};
-}
 
 // Handles the common case of place(): the stream has all tags and fields of the reading in the same
 // order, perhaps with others between them.
@@ -455,4 +428,4 @@ Result<void> SelfDefiningStreams::flush(BatchSink& sink) {
   return result;
 }
 
-}  // namespace dunlin::inputs
+}  // namespace dunlin::ingest
