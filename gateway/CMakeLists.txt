@@ -8,6 +8,7 @@ set(features
   formulas
   rules
   corrections
+  series
   influxql
   segment_import
   sinks

@@ -22,8 +22,7 @@ endforeach()
 add_custom_target(console_files DEPENDS ${lists})
 
 dunlin_library(gateway_console
-  SOURCES device_list.cc event_stream.cc feature.cc files.cc panels.cc series_endpoint.cc
-          state_changes.cc
+  SOURCES device_list.cc event_stream.cc feature.cc files.cc panels.cc
   DEPS dunlin::gateway_manage
   PRIVATE_DEPS dunlin::query_views nlohmann_json::nlohmann_json)
 add_dependencies(dunlin_gateway_console console_files)

@@ -2,10 +2,7 @@
 #include "gateway/feature.h"
 #include "common/query/declared_names.h"
 
-#include <nlohmann/json.hpp>
-
 #include "common/api/auth/limited_clients.h"
-#include "common/query/aggregate.h"
 #include "common/query/inspect.h"
 #include "common/query/views.h"
 #include "common/storage/logs/quarantine.h"
@@ -13,13 +10,10 @@
 #include "gateway/console/event_stream.h"
 #include "gateway/console/files.h"
 #include "gateway/console/panels.h"
-#include "gateway/console/series_endpoint.h"
 
 namespace dunlin::gateway {
 
 namespace {
-
-using nlohmann::json;
 
 constexpr const char* kPolicy =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self';"
@@ -57,15 +51,6 @@ http::Response send_file(api::Guard& guard, const ConsoleFile& file, const http:
           .headers = {{"Content-Encoding", "gzip"},
                       {"Content-Security-Policy", kPolicy},
                       {"Cross-Origin-Opener-Policy", "same-origin"}}};
-}
-
-http::Response list_aggregates(const http::Request&) {
-  json rows = json::array();
-  for (const query::AggregateType& type : query::aggregate_types())
-    rows.push_back(
-        json::array({type.usage(), type.title, query::Aggregate{&type}.holds() ? 1 : 0}));
-  const json table{{"columns", {"name", "title", "holds"}}, {"rows", rows}, {"truncated", false}};
-  return {.body = table.dump() + "\n"};
 }
 
 // Releases or discards a quarantined segment, one that the node has refused and set aside. The
@@ -111,12 +96,6 @@ Result<void> start_console(Context& context) {
   add_event_stream(context);
   context.route("GET", "/v1/devices", Permission::read_own,
                 std::bind_front(list_devices, std::cref(context)), {"node"});
-  context.route("GET", "/v1/series", Permission::read_own,
-                std::bind_front(answer_series, std::ref(queries)),
-                {"stream", "fields", "values", "from", "to", "bucket", "points", "node", "device",
-                 "label", "tag.KEY", "group_by", "by_device", "fill", "hold", "timezone", "format",
-                 "completeness", "original"});
-  context.route("GET", "/v1/aggregates", Permission::read_own, list_aggregates);
   context.route("GET", "/v1/metadata", Permission::read_own, [&queries](const http::Request&) {
     return queries.answer(query::metadata_with_names, api::QueryPool::Kind::chart);
   });

@@ -1,4 +1,4 @@
-#include "gateway/console/series_endpoint.h"
+#include "gateway/series/series_endpoint.h"
 
 #include <algorithm>
 #include <sstream>
@@ -10,7 +10,7 @@
 #include "common/query/sql/column_types.h"
 #include "common/query/views.h"
 #include "common/series/device_labels.h"
-#include "gateway/console/state_changes.h"
+#include "gateway/series/state_changes.h"
 
 namespace dunlin::gateway {
 

@@ -1,4 +1,4 @@
-#include "gateway/console/state_changes.h"
+#include "gateway/series/state_changes.h"
 
 #include <algorithm>
 #include <map>

@@ -1,4 +1,4 @@
-#include "gateway/console/series_endpoint.h"
+#include "gateway/series/series_endpoint.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
