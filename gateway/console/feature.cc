@@ -2,7 +2,9 @@
 #include "gateway/feature.h"
 #include "common/query/declared_names.h"
 
+#include "common/api/auth/guard.h"
 #include "common/api/auth/limited_clients.h"
+#include "common/api/read/queries.h"
 #include "common/query/inspect.h"
 #include "common/query/views.h"
 #include "common/storage/logs/quarantine.h"
