@@ -5,7 +5,7 @@ set(layers
     core/log core/codec core/replication
     security
     storage
-    formats
+    formats expression
     ingest
     series
     query query/output query/export

@@ -1,6 +1,6 @@
 dunlin_library(rules
-  SOURCES alert_state.cc condition.cc condition_parser.cc hours.cc query_rule.cc silence.cc
-  DEPS dunlin::config dunlin::series
+  SOURCES alert_state.cc condition.cc condition_parser.cc query_rule.cc silence.cc
+  DEPS dunlin::config dunlin::expression dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
 # Only programs that evaluate rules need the engine and the queries.

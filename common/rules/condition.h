@@ -7,7 +7,7 @@
 
 #include "common/base/time/time.h"
 #include "common/core/log/tags.h"
-#include "common/rules/hours.h"
+#include "common/expression/hours.h"
 #include "dunlin/result.h"
 #include "dunlin/sql.h"
 
@@ -92,8 +92,9 @@ struct Condition {
     std::vector<std::string> streams = {};  // those that its last run has read
   };
   std::optional<Query> query;
-  Duration hold{};             // the rule fires when the condition has been met for this long
-  std::optional<Hours> hours;  // at other times, the condition is not met; verdict() ignores them
+  Duration hold{};  // the rule fires when the condition has been met for this long
+  std::optional<expression::Hours>
+      hours;  // at other times, the condition is not met; verdict() ignores them
 
   // Returns `invalid_argument` with advice if the text is not a condition.
   static Result<Condition> parse(std::string_view text);

@@ -145,7 +145,7 @@ class ConditionParser {
 
   Result<void> hours() {
     if (out_.hours) return {};
-    DUNLIN_ASSIGN(out_.hours, Hours::parse(rest_));
+    DUNLIN_ASSIGN(out_.hours, expression::Hours::parse(rest_));
     return {};
   }
 

@@ -297,7 +297,7 @@ UtcMicros Engine::next_turn(const Entry& entry) {
   if (!condition_.hours || condition_.is_missing() || series.tested_at < kEarliestPlausibleUtc ||
       (!series.met_since && verdict_of(entry.first, series.values) != Verdict::met))
     return kNever;
-  const Hours::Period period = condition_.hours->period_at(*series.tested_at);
+  const expression::Hours::Period period = condition_.hours->period_at(*series.tested_at);
   return period.begin > *series.tested_at ? period.begin : period.end;
 }
 
@@ -344,7 +344,7 @@ UtcMicros Engine::fires_at(const Series& series) const {
   // A silence counts only within one period of the rule's hours.
   while (condition_.hours && condition_.is_missing() && from >= kEarliestPlausibleUtc &&
          from < kNever - 30 * kUtcDay) {
-    const Hours::Period period = condition_.hours->period_at(from);
+    const expression::Hours::Period period = condition_.hours->period_at(from);
     from = std::max(from, period.begin);
     if (from + condition_.hold.count() < period.end) break;
     from = period.end;

@@ -95,12 +95,12 @@ class FormulaParser {
 
   // Reads the duration and the hours of a condition, in any order.
   Result<void> ending() {
-    DUNLIN_ASSIGN(out_.hours, rules::Hours::parse(rest_));
+    DUNLIN_ASSIGN(out_.hours, expression::Hours::parse(rest_));
     if (take_word("for")) {
       DUNLIN_ASSIGN(out_.hold, duration());
     }
     if (!out_.hours) {
-      DUNLIN_ASSIGN(out_.hours, rules::Hours::parse(rest_));
+      DUNLIN_ASSIGN(out_.hours, expression::Hours::parse(rest_));
     }
     const Result<Duration> hold = parse_duration(out_.hold);
     if (out_.hours && hold.ok() && !out_.hours->has_room_for(*hold))

@@ -77,7 +77,7 @@ struct Formula {
   std::vector<Side> sides;  // the compared values that have operands
   std::vector<Comparison> comparisons;
   std::string every, hold;  // the durations after `every` and `for`, or ""
-  std::optional<rules::Hours> hours;
+  std::optional<expression::Hours> hours;
 
   bool has(Op op) const { return std::ranges::count(nodes, op, &Node::op) > 0; }
   // Computes the value of each node from those of the inputs, and returns the last one. Nodes for

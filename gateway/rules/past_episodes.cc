@@ -72,7 +72,7 @@ SqlResult no_episodes() {
 Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
                                  const http::Request& request, Wording& wording) {
   DUNLIN_ASSIGN(AlertRows rows, AlertRows::read(reader, rule.condition));
-  const std::optional<rules::Hours> hours = rules::hours_of(rule.condition);
+  const std::optional<expression::Hours> hours = rules::hours_of(rule.condition);
   if (hours && !hours->includes(utc_now())) rows.values.clear();
   if (rows.unmatched)
     return {Errc::not_found, "the condition matches no series; check its streams, fields and tags"};

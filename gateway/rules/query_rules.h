@@ -73,7 +73,7 @@ class QueryRules {
     std::map<NodeId, std::string> skipped = {};        // see AlertRows
     std::string doubt = {};                            // the same
     std::optional<std::size_t> corrections = {};       // of the last run; see AlertRows
-    std::optional<rules::Hours> hours = {};            // of a formula
+    std::optional<expression::Hours> hours = {};       // of a formula
     std::map<AlertRows::Id, Instant> held_since = {};  // the changes that wait for readings
     std::optional<Error> failure = {};                 // of the last run
     bool has_run = false;                              // without an error, and since the start

@@ -17,7 +17,8 @@ using formulas::Origin;
 using formulas::refusal;
 
 // Appends this machine's zone to hours without one, so that all nodes read them alike.
-Result<std::string> with_zone(const std::string& text, const std::optional<Hours>& hours) {
+Result<std::string> with_zone(const std::string& text,
+                              const std::optional<expression::Hours>& hours) {
   if (!hours || hours->names_zone) return text;
   const std::string zone = local_zone_name();
   for (std::size_t at = text.size(); !zone.empty() && at != 0 && at != text.npos;
@@ -101,7 +102,7 @@ std::optional<std::string> formula_in(const std::string& condition) {
   return condition.substr(std::min(condition.find_first_not_of(' ', 1), condition.size()));
 }
 
-std::optional<Hours> hours_of(const std::string& condition) {
+std::optional<expression::Hours> hours_of(const std::string& condition) {
   if (const Result<Condition> plain = Condition::parse(condition); plain.ok()) return plain->hours;
   const Result<Formula> formula = Formula::outline(formula_in(condition).value_or(condition));
   return formula.ok() ? formula->hours : std::nullopt;

@@ -2,8 +2,8 @@
 
 #include <string>
 
+#include "common/expression/hours.h"
 #include "common/query/query.h"
-#include "common/rules/hours.h"
 #include "common/rules/query_rule.h"
 
 // A rule's condition is plain, a query, or a formula. The table keeps it as it was written, and a
@@ -19,7 +19,7 @@ Result<std::string> condition_to_save(query::Reader& reader, const std::string& 
 
 // Returns the formula without its sign, or nothing for another condition.
 std::optional<std::string> formula_in(const std::string& condition);
-std::optional<Hours> hours_of(const std::string& condition);
+std::optional<expression::Hours> hours_of(const std::string& condition);
 // Parses a query or a formula. The result for a formula has no `sql`.
 Result<QueryRule> query_rule_of(const std::string& condition);
 // Returns the names of the columns of a query or a formula. A query reads no rows for that.

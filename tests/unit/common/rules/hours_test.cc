@@ -1,4 +1,4 @@
-#include "common/rules/hours.h"
+#include "common/expression/hours.h"
 
 #include <gmock/gmock.h>
 
@@ -15,7 +15,7 @@ constexpr UtcMicros kMonday = 1'805'673'600'000'000;
 constexpr char kBerlin[] = " in CET-1CEST,M3.5.0,M10.5.0/3";
 
 // Reads the local clock, as a person would.
-bool by_the_clock(const Hours& hours, UtcMicros time) {
+bool by_the_clock(const expression::Hours& hours, UtcMicros time) {
   const std::int64_t local =
       (time - kMonday) / kMinute + hours.zone.offset_at(time / 1'000'000) / 60;
   const std::int64_t minute = local % 1440, day = local / 1440 + 7;
@@ -33,7 +33,7 @@ TEST(Hours, AreReadInAnyPlaceOfACondition) {
         "a missing for 5m between 22:00 and 06:30 on Wed,Fri-Mon in UTC"}) {
     const Result<Condition> condition = Condition::parse(text);
     ASSERT_TRUE(condition.ok() && condition->hours) << text;
-    const Hours& hours = *condition->hours;
+    const expression::Hours& hours = *condition->hours;
     EXPECT_EQ(std::tuple(hours.from, hours.to, hours.days), std::tuple(1320, 390, 0b1110101U));
     EXPECT_EQ(condition->hold, std::chrono::minutes(5));
   }

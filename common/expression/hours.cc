@@ -1,10 +1,10 @@
-#include "common/rules/hours.h"
+#include "common/expression/hours.h"
 
 #include <algorithm>
 
 #include "common/base/text/text.h"
 
-namespace dunlin::rules {
+namespace dunlin::expression {
 
 namespace {
 
@@ -111,4 +111,4 @@ Hours::Period Hours::period_at(UtcMicros time) const {
   return {at(first, from), end_of(last)};
 }
 
-}  // namespace dunlin::rules
+}  // namespace dunlin::expression

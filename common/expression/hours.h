@@ -7,7 +7,7 @@
 #include "common/base/time/time_zone.h"
 #include "dunlin/result.h"
 
-namespace dunlin::rules {
+namespace dunlin::expression {
 
 // The times of the week in which a rule applies (docs/reference/rules.md, "Hours").
 struct Hours {
@@ -35,4 +35,4 @@ struct Hours {
   }
 };
 
-}  // namespace dunlin::rules
+}  // namespace dunlin::expression

@@ -1,0 +1,3 @@
+dunlin_library(expression
+  SOURCES hours.cc
+  DEPS dunlin::base)
