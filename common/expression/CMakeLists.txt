@@ -1,3 +1,3 @@
 dunlin_library(expression
-  SOURCES hours.cc
+  SOURCES hours.cc lexer.cc parser.cc
   DEPS dunlin::base)

@@ -46,5 +46,5 @@ dunlin_library(inputs
     settings/logins.cc settings/presets.cc settings/registry.cc settings/settings_check.cc
     trial/answers.cc trial/reading_text.cc trial/trial.cc
     ${drivers}
-  DEPS dunlin::ingest dunlin::daemon dunlin::fleet Threads::Threads
+  DEPS dunlin::ingest dunlin::daemon dunlin::expression dunlin::fleet Threads::Threads
   PRIVATE_DEPS dunlin::http dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)

@@ -7,7 +7,7 @@
 
 #include "common/base/time/time.h"
 #include "common/core/log/tags.h"
-#include "common/expression/hours.h"
+#include "common/expression/expression.h"
 #include "dunlin/result.h"
 #include "dunlin/sql.h"
 
@@ -51,11 +51,7 @@ std::string title_of(std::string_view condition);
 // The condition of a rule (docs/internals/rules.md, "Conditions").
 struct Condition {
   enum class Test { less, less_or_equal, greater, greater_or_equal, equal, unequal, missing };
-  struct TagTest {
-    std::string key, value;  // the value "" stands for no such tag
-    bool equal = true;
-    bool operator==(const TagTest&) const = default;
-  };
+  using TagTest = expression::TagTest;
   // A column of a shared table, which has a value for each series.
   struct Limit {
     std::string table, column;
@@ -98,9 +94,6 @@ struct Condition {
 
   // Returns `invalid_argument` with advice if the text is not a condition.
   static Result<Condition> parse(std::string_view text);
-
-  // Reads tests such as `unit=left, floor!="1 a"}` at the start of `rest`, and removes them.
-  static Result<std::vector<TagTest>> parse_selector(std::string_view& rest);
 
   bool is_missing() const { return comparisons.empty() || comparisons[0].test == Test::missing; }
   bool has_limits() const;

@@ -13,9 +13,7 @@ namespace dunlin::formulas {
 // Stands for a missing number, and for a comparison that cannot be decided.
 inline constexpr double kNoValue = std::numeric_limits<double>::quiet_NaN();
 
-inline Error refusal(std::string why) {
-  return {Errc::invalid_argument, std::move(why)};
-}
+using expression::refusal;
 
 struct Formula {
   struct Operand {
@@ -84,10 +82,9 @@ struct Formula {
   // which `given` is not 0 count as inputs, too. A result that is not finite becomes kNoValue.
   double compute(std::span<double> values, std::span<const char> given = {}) const;
 
-  // Names may contain - and /, so an operand is the longest name that `exists` knows. If it knows
-  // none, the operand gets the longest one. Operands have the present names that `corrections`
-  // give them. Returns `invalid_argument` with advice.
-  using Exists = std::function<bool(const std::string& name)>;
+  // `exists` splits names from arithmetic. Operands have the present names that `corrections` give
+  // them. Returns `invalid_argument` with advice.
+  using Exists = expression::Exists;
   static Result<Formula> parse(std::string_view text, const Exists& exists,
                                const series::Corrections& corrections = {});
   // Parses a formula without knowing the streams. It may then split the names wrongly.

@@ -1,4 +1,6 @@
-// Parses the condition of a rule, a saved engine, and a device's report of its alert state.
+// Parses an expression, a saved engine, and a device's report of its alert state.
+#include <cmath>
+
 #include "common/fleet/alert_report.h"
 #include "common/rules/engine.h"
 #include "common/rules/query_rule.h"
@@ -7,8 +9,25 @@
 
 namespace dunlin::fuzz {
 
+namespace {
+
+void check_tree(const std::string& text, expression::Place place) {
+  const Result<expression::Tree> tree = expression::parse(text, place);
+  if (!tree.ok()) return;
+  DUNLIN_CHECK(tree->root < tree->nodes.size());
+  for (std::size_t i = 0; i < tree->nodes.size(); ++i) {
+    const expression::Node& node = tree->nodes[i];
+    DUNLIN_CHECK(node.begin <= node.end && node.end <= text.size());
+    DUNLIN_CHECK(node.kind < expression::Node::Kind::group || (node.left < i && node.right < i));
+  }
+}
+
+}  // namespace
+
 void take(ByteView input) {
   const std::string text(as_text(input));
+  using expression::Place;
+  for (const Place place : {Place::rule, Place::filter, Place::formula}) check_tree(text, place);
   if (const Result<rules::Condition> condition = rules::Condition::parse(text); condition.ok()) {
     DUNLIN_CHECK(!condition->subjects.at(0).empty());
     rules::Engine engine(*condition, 0, {});

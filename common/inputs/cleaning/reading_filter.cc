@@ -36,6 +36,25 @@ std::string real_spelling(double real) {
   return static_cast<double>(whole) == real ? std::to_string(whole) : shortest_text(real);
 }
 
+// Refuses what a filter cannot evaluate. Only comparisons of a name with a value remain.
+Result<void> check_in_filter(const expression::Tree& tree, const expression::Node& node) {
+  using enum expression::Node::Kind;
+  using expression::refusal;
+  if (node.kind == missing) return refusal("test for an absent value like \"rssi = ''\"");
+  if (node.kind == unchanged || node.kind == limit)
+    return refusal("an input tests each reading on its own, without \"unchanged\" or limit()");
+  if (node.kind >= add && node.kind <= divide)
+    return refusal("an input cannot compute; put a text with blanks in quotes");
+  if (!node.selector.empty()) return refusal("compare a tag like a field, as in \"room = hall\"");
+  if ((node.kind == word ? node.text : node.unquoted).find_first_of("*|&,") != std::string::npos)
+    return refusal(excerpt(node.text) +
+                   " needs quotes; a condition has neither patterns nor lists");
+  if (node.kind == compare && node.sign < expression::Sign::equal &&
+      !parse_real(tree.nodes[node.right].text))
+    return refusal("compare a text with == or != only");
+  return {};
+}
+
 }  // namespace
 
 std::string spelling_of(const NamedValue& value) {
@@ -57,93 +76,33 @@ bool equals_literal(const NamedValue& value, const std::string& literal) {
   return std::is_eq(compare_numbers(own, number));
 }
 
-class ReadingFilter::Parser {
- public:
-  explicit Parser(std::string_view text) : rest_(text) {}
-
-  Result<ReadingFilter> whole() {
-    DUNLIN_ASSIGN(ReadingFilter filter, joined(Test::any, 0));
-    skip_blanks();
-    if (rest_.empty()) return filter;
-    return wrong("cannot understand " + excerpt(rest_) +
-                 "; join comparisons with `and` or `or`, and put a text with blanks in quotes");
-  }
-
- private:
-  static constexpr int kNestingMax = 16;
-
-  static Error wrong(const std::string& why) { return {Errc::invalid_argument, why}; }
-  void skip_blanks() {
-    rest_.remove_prefix(std::min(rest_.find_first_not_of(" \t\n"), rest_.size()));
-  }
-
-  bool skip(std::string_view token) {
-    skip_blanks();
-    if (!rest_.starts_with(token)) return false;
-    const std::string_view after = rest_.substr(token.size());
-    const bool is_word = token[0] >= 'a' && token[0] <= 'z';
-    if (is_word && !after.empty() && after.find_first_of(" \t\n(") != 0) return false;
-    rest_ = after;
-    return true;
-  }
-
-  Result<ReadingFilter> joined(Test test, int depth) {
-    ReadingFilter filter;
-    filter.test_ = test;
-    do {
-      DUNLIN_ASSIGN(ReadingFilter part,
-                    test == Test::any ? joined(Test::all, depth) : operand(depth));
-      filter.parts_.push_back(std::move(part));
-    } while (skip(test == Test::any ? "or" : "and"));
-    return filter;
-  }
-
-  Result<ReadingFilter> operand(int depth) {
-    if (!skip("(")) return comparison();
-    if (depth == kNestingMax) return wrong("the condition has too many parentheses");
-    DUNLIN_ASSIGN(ReadingFilter inner, joined(Test::any, depth + 1));
-    if (!skip(")")) return wrong("a ( has no closing )");
-    return inner;
-  }
-
-  // Reads a word, or a text in quotes.
-  Result<std::string> word(const char* if_absent) {
-    skip_blanks();
-    const bool quoted = rest_.starts_with('"') || rest_.starts_with('\'');
-    const std::size_t end = quoted ? rest_.find(rest_[0], 1)
-                                   : std::min(rest_.find_first_of(" \t\n<>=!()"), rest_.size());
-    if (end == rest_.npos) return wrong("the text has no closing quote");
-    if (end == 0) return wrong(if_absent);
-    std::string text(quoted ? rest_.substr(1, end - 1) : rest_.substr(0, end));
-    if (!quoted && text.find_first_of("*|&,") != text.npos)
-      return wrong(excerpt(text) + " needs quotes; a condition has neither patterns nor lists");
-    rest_.remove_prefix(quoted ? end + 1 : end);
-    return text;
-  }
-
-  Result<ReadingFilter> comparison() {
-    constexpr std::pair<std::string_view, Test> kSigns[] = {
-        {"<=", Test::less_or_equal}, {">=", Test::greater_or_equal},
-        {"==", Test::equal},         {"!=", Test::unequal},
-        {"<", Test::less},           {">", Test::greater},
-        {"=", Test::equal}};
-    ReadingFilter filter;
-    DUNLIN_ASSIGN(filter.name_, word("write a condition like \"type != TPMS and rssi > -100\""));
-    const auto* sign = std::begin(kSigns);
-    while (sign != std::end(kSigns) && !skip(sign->first)) ++sign;
-    if (sign == std::end(kSigns)) return wrong("compare with <, <=, >, >=, == or !=");
-    filter.test_ = sign->second;
-    DUNLIN_ASSIGN(filter.literal_, word("a value must follow the comparison"));
-    if (filter.test_ >= Test::less && !parse_real(filter.literal_))
-      return wrong("compare a text with == or != only");
-    return filter;
-  }
-
-  std::string_view rest_;
-};
-
 Result<ReadingFilter> ReadingFilter::parse(std::string_view text) {
-  return Parser(text).whole();
+  using Kind = expression::Node::Kind;
+  DUNLIN_ASSIGN(const expression::Tree tree, expression::parse(text, expression::Place::filter));
+  std::vector<ReadingFilter> stack;
+  for (const expression::Node& node : tree.nodes) {
+    DUNLIN_TRY(check_in_filter(tree, node));
+    if (node.kind == Kind::compare) {
+      ReadingFilter& made = stack.emplace_back();
+      made.test_ = Test::compare;
+      made.sign_ = node.sign;
+      made.name_ = tree.nodes[node.left].text;
+      made.literal_ = tree.nodes[node.right].text;
+    } else if (node.kind == Kind::all || node.kind == Kind::any) {
+      ReadingFilter right = std::move(stack.back());
+      stack.pop_back();
+      // A chain becomes one list, so that matches() recurses only for parentheses.
+      const Test test = node.kind == Kind::all ? Test::all : Test::any;
+      if (stack.back().test_ != test) {
+        ReadingFilter list;
+        list.test_ = test;
+        list.parts_.push_back(std::move(stack.back()));
+        stack.back() = std::move(list);
+      }
+      stack.back().parts_.push_back(std::move(right));
+    }
+  }
+  return std::move(stack.back());
 }
 
 bool ReadingFilter::matches(const Reading& reading) const {
@@ -155,10 +114,11 @@ bool ReadingFilter::matches(const Reading& reading) const {
   for (const NamedValue& each : reading.values) {
     if (each.field.name == name_) value = &each;
   }
-  if (test_ < Test::less) return equals_literal(*value, literal_) == (test_ == Test::equal);
+  using enum expression::Sign;
+  if (sign_ >= equal) return equals_literal(*value, literal_) == (sign_ == equal);
   const std::partial_ordering order = compare_numbers(spelling_of(*value), literal_);
-  if (std::is_eq(order)) return test_ == Test::less_or_equal || test_ == Test::greater_or_equal;
-  return test_ < Test::greater ? std::is_lt(order) : std::is_gt(order);
+  if (std::is_eq(order)) return sign_ == less_or_equal || sign_ == greater_or_equal;
+  return sign_ < greater ? std::is_lt(order) : std::is_gt(order);
 }
 
 std::vector<std::string> ReadingFilter::names() const {

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/expression/expression.h"
 #include "common/formats/reading.h"
 #include "common/inputs/format_names.h"
 
@@ -18,9 +19,9 @@ std::string spelling_of(const NamedValue& value);
 // spellings, and `true` also equals 1. Texts and tags must match exactly.
 bool equals_literal(const NamedValue& value, const std::string& literal);
 
-// A condition on the tags and fields of one reading, such as `type != TPMS and rssi > -100`. It has
-// the comparisons of a rule, `and`, `or` and parentheses. An absent tag or field equals '', and is
-// neither less nor greater than any number. Thread-safe.
+// A condition on the tags and fields of one reading, such as `type != TPMS and rssi > -100`
+// (docs/reference/expressions.md). An absent tag or field equals '', and is neither less nor
+// greater than any number. Thread-safe.
 class ReadingFilter {
  public:
   // Returns `invalid_argument` with advice if the text is not a condition.
@@ -31,12 +32,13 @@ class ReadingFilter {
   std::vector<std::string> names() const;
 
  private:
-  enum class Test { any, all, equal, unequal, less, less_or_equal, greater, greater_or_equal };
-  class Parser;
+  enum class Test { any, all, compare };
 
   Test test_ = Test::all;
   std::vector<ReadingFilter> parts_;  // for `any` and `all`
-  std::string name_, literal_;        // for a comparison
+  // For a comparison:
+  expression::Sign sign_ = expression::Sign::equal;
+  std::string name_, literal_;
 };
 
 }  // namespace dunlin::inputs
