@@ -16,6 +16,8 @@
 #include "common/series/cursor.h"
 #include "gateway/corrections/attachment.h"
 #include "gateway/corrections/dependents.h"
+#include "gateway/corrections/statement.h"
+#include "gateway/corrections/undo.h"
 #include "gateway/feature.h"
 
 namespace dunlin::gateway {

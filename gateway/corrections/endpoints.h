@@ -2,7 +2,7 @@
 
 #include "common/base/shared_tables.h"
 #include "common/node/node_view.h"
-#include "gateway/corrections/correction_request.h"
+#include "gateway/corrections/preview.h"
 
 namespace dunlin::gateway {
 

@@ -11,7 +11,9 @@
 
 #include "common/base/time/dated_ahead.h"
 #include "common/base/time/wall_clock.h"
-#include "gateway/corrections/correction_request.h"
+#include "gateway/corrections/preview.h"
+#include "gateway/corrections/statement.h"
+#include "gateway/corrections/undo.h"
 #include "gateway/history/copier.h"
 #include "gateway/history/scrubber.h"
 #include "tests/support/compaction.h"

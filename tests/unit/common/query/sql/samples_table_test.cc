@@ -10,7 +10,7 @@
 #include "common/query/query.h"
 #include "common/series/catalog.h"
 #include "common/storage/logs/log_file.h"
-#include "gateway/corrections/correction_request.h"
+#include "gateway/corrections/statement.h"
 #include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 

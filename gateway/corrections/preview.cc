@@ -1,11 +1,13 @@
-#include "gateway/corrections/correction_request.h"
-#include "common/base/time/time_parser.h"
-
-#include <fnmatch.h>
+#include "gateway/corrections/preview.h"
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
+#include <optional>
 #include <set>
+#include <vector>
+
+#include <fnmatch.h>
 
 #include "common/base/text/text.h"
 #include "common/base/text/utf8.h"
@@ -21,160 +23,14 @@
 #include "common/series/rollups/summary_head.h"
 #include "common/series/rollups/withheld.h"
 #include "common/series/scan/segment_scan.h"
-#include "common/storage/sandbox/sql_words.h"
+#include "gateway/corrections/rollup_chunks.h"
+#include "gateway/corrections/word_ranges.h"
 
 namespace dunlin::corrections {
 
 namespace {
 
 using SqlColumn = Correction::Column;
-using Words = std::vector<storage::Word>;
-using storage::is;
-
-constexpr std::chrono::seconds kCountTimeMax{20};
-
-Error refusal(std::string why) {
-  return {Errc::invalid_argument, std::move(why)};
-}
-
-// Returns the text of the words from `first` up to `end`, without that one.
-std::string text_between(const std::string& sql, const Words& words, std::size_t first,
-                         std::size_t end) {
-  return first >= end ? ""
-                      : sql.substr(words[first].begin, words[end - 1].end - words[first].begin);
-}
-
-// Splits the words from `first` up to `end` at the commas of the first word's level.
-std::vector<std::pair<std::size_t, std::size_t>> items_of(const Words& words, std::size_t first,
-                                                          std::size_t end) {
-  std::vector<std::pair<std::size_t, std::size_t>> items{{first, end}};
-  for (std::size_t i = first; i < end; ++i) {
-    if (!is(words, i, ",") || words[i].depth != words[first].depth) continue;
-    items.back().second = i;
-    items.emplace_back(i + 1, end);
-  }
-  return items;
-}
-
-// ---- statements ----
-
-Result<std::string> literal_of(const Value& value) {
-  if (const auto* integer = std::get_if<std::int64_t>(&value))
-    return *integer < 0 ? "(" + std::to_string(*integer) + ")" : std::to_string(*integer);
-  if (const auto* real = std::get_if<double>(&value); real != nullptr && std::isfinite(*real)) {
-    char digits[40];
-    std::snprintf(digits, sizeof digits, "(%.17e)", *real);
-    return std::string(digits);
-  }
-  if (const auto* text = std::get_if<std::string>(&value)) return single_quoted(*text);
-  if (std::holds_alternative<std::monostate>(value)) return std::string("NULL");
-  return refusal("the parameters of a correction are numbers, texts or NULL");
-}
-
-// Puts the values in the places of ? and ?N, and removes the name of the table from its columns.
-Result<std::string> plain_sql(const std::string& sql, std::span<const Value> parameters,
-                              const std::string& table) {
-  const Words words = storage::words_of(sql);
-  std::string out;
-  std::size_t copied = 0, highest = 0;
-  for (std::size_t i = 0; i < words.size(); ++i) {
-    if (words[i].text == table && is(words, i + 1, ".") && sql[words[i].begin] != '\'') {
-      out += sql.substr(copied, words[i].begin - copied);
-      copied = words[++i].end;
-    }
-    if (!is(words, i, "?")) continue;
-    out += sql.substr(copied, words[i].begin - copied);
-    const bool numbered = i + 1 < words.size() && words[i + 1].begin == words[i].end &&
-                          !words[i + 1].quoted && std::isdigit(words[i + 1].text[0] & 0x7f) != 0;
-    const std::size_t number =
-        numbered ? std::strtoul(words[++i].text.c_str(), nullptr, 10) : highest + 1;
-    highest = std::max(highest, number);
-    copied = words[i].end;
-    if (number == 0 || number > parameters.size()) continue;
-    DUNLIN_ASSIGN(const std::string literal, literal_of(parameters[number - 1]));
-    out += " " + literal + " ";
-  }
-  if (highest != parameters.size()) {
-    return refusal("the statement has " + std::to_string(highest) + " parameters, but " +
-                   std::to_string(parameters.size()) + " were given");
-  }
-  return out + sql.substr(copied);
-}
-
-// Reads what follows the table's name in ALTER TABLE.
-Result<void> read_rename(const std::string& sql, const Words& words, std::size_t at,
-                         CorrectionRequest& out) {
-  Correction& correction = out.correction;
-  const bool of_stream = is(words, at + 1, "to") && words.size() == at + 3;
-  const std::size_t column = at + (is(words, at + 1, "column") ? 2 : 1);
-  if (!is(words, at, "rename") ||
-      (!of_stream && (!is(words, column + 1, "to") || words.size() != column + 3))) {
-    return refusal(
-        "ALTER TABLE can only rename a stream or its columns; to remove a field's values, use "
-        "UPDATE with SET field = NULL");
-  }
-  correction.action =
-      of_stream ? Correction::Action::rename_stream : Correction::Action::rename_field;
-  correction.new_name = name_in(sql, words.back());
-  if (!of_stream) correction.old_name = name_in(sql, words[column]);
-  if (of_stream && out.prefixed && correction.new_name.starts_with("stream_"))
-    correction.new_name.erase(0, std::string_view("stream_").size());
-  return {};
-}
-
-// Reads what follows the table's name in DELETE, DROP TABLE and UPDATE.
-Result<void> read_clauses(const std::string& sql, const Words& words, std::size_t at,
-                          Correction& out) {
-  std::size_t where = at;
-  while (where < words.size() && !(is(words, where, "where") && words[where].depth == 0)) ++where;
-  for (std::size_t i = at; i < words.size(); ++i) {
-    for (const char* const clause : {"returning", "limit", "order", "from", ";"}) {
-      if (!is(words, i, clause) || words[i].depth != 0 || is(words, i - 1, "distinct")) continue;
-      return refusal(
-          std::string("a correction of readings is one statement without RETURNING, "
-                      "FROM, ORDER BY and LIMIT"));
-    }
-  }
-  const bool updates = is(words, 0, "update");
-  if (where + 1 == words.size() || (is(words, 0, "drop") && at < words.size()) ||
-      (updates ? !is(words, at, "set") || at + 1 == where : where != at))
-    return refusal(
-        "write DELETE FROM stream WHERE ..., or UPDATE stream SET field = ... WHERE ...");
-  out.condition = text_between(sql, words, where + 1, words.size());
-  if (!updates) return {};
-  out.action = Correction::Action::update;
-  for (const auto& [first, end] : items_of(words, at + 1, where)) {
-    if (end < first + 3 || !is(words, first + 1, "="))
-      return refusal("write each assignment of UPDATE as field = value");
-    out.set.push_back({name_in(sql, words[first]), text_between(sql, words, first + 2, end)});
-  }
-  return {};
-}
-
-// ---- rollups ----
-
-// A check of rollups must finish, so it gets more time than a count.
-constexpr std::chrono::seconds kCheckTimeMax(20);
-
-// Visits the chunks of rollups of some times. It applies no corrections, so none can make it fail.
-Result<void> visit_rollups(
-    Snapshot& context, TimeSpan times,
-    const std::function<Result<void>(const Catalog::Log&, const Catalog::Stream&,
-                                     const storage::ChunkInfo&)>& take) {
-  if (!context.catalog->has_history()) return {};
-  const auto visit = [&](const storage::ChunkInfo& chunk) -> Result<void> {
-    const Catalog::Log* const log = context.catalog->find(chunk.log);
-    if (log == nullptr || !log->definitions->contains(chunk.definition)) return {};
-    return take(*log, *log->definitions->at(chunk.definition)->stream, chunk);
-  };
-  return storage::History(*context.db)
-      .for_each<storage::ChunkInfo>(
-          visit,
-          "SELECT record FROM history_index WHERE state = ?1 AND time_max >= ?2 AND time_min <= ?3",
-          storage::ChunkInfo::State::rollup, times.first, times.last);
-}
-
-// ---- completing a request ----
 
 class Planner {
  public:
@@ -950,181 +806,10 @@ class Planner {
   std::set<std::string> present_nodes_;                   // the values of the column `node`
 };
 
-// ---- undoing ----
-
-bool share_any(const std::vector<std::string>& a, const std::vector<std::string>& b) {
-  return std::ranges::find_first_of(a, b) != a.end();
-}
-
-// Returns whether `later` may do something else without the `columns` that `earlier` changes.
-bool selects_by(const Correction& later, const Correction& earlier,
-                const std::set<std::string>& columns) {
-  const bool renamed = earlier.action == Correction::Action::rename_field;
-  const auto reads = [&](const SqlColumn& column) {
-    return columns.contains(column.declared) && (renamed || !later.condition.empty());
-  };
-  const auto tests = [&](const TagCondition& tag) {
-    if (!columns.contains(tag.key)) return false;
-    // A test for other values than the old and the new one is safe.
-    const auto old = std::ranges::find(earlier.tags, tag.key, &TagCondition::key);
-    const auto is_new = [&tag](const auto& each) { return share_any(tag.values, {each.value}); };
-    return renamed || old == earlier.tags.end() || share_any(old->values, tag.values) ||
-           std::ranges::any_of(earlier.set, is_new);
-  };
-  return (renamed && columns.contains(later.old_name)) ||
-         std::ranges::any_of(later.columns, reads) || std::ranges::any_of(later.tags, tests);
-}
-
-// Returns false if the times, the devices or the tags that stay the same keep two corrections
-// apart.
-bool may_share_readings(const Correction& a, const Correction& b,
-                        const std::set<std::string>& changed) {
-  const auto differs = [&](const TagCondition& tag) {
-    const auto other = std::ranges::find(b.tags, tag.key, &TagCondition::key);
-    return !changed.contains(tag.key) && other != b.tags.end() &&
-           !share_any(tag.values, other->values);
-  };
-  return a.time_min <= b.time_max && b.time_min <= a.time_max &&
-         (a.nodes.empty() || b.nodes.empty() || share_any(a.nodes, b.nodes)) &&
-         std::ranges::none_of(a.tags, differs);
-}
-
 }  // namespace
-
-Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const std::string& sql,
-                                                           std::span<const Value> parameters) {
-  Words words = storage::words_of(sql);
-  const std::size_t place = corrected_table_place(words);
-  if (place == 0) return {std::nullopt};
-  const std::string table = lower(name_in(sql, words[place]));
-  const Value name[] = {table};
-  // An ordinary table hides the stream of its name.
-  for (const std::string schema : {"main", "temp", "tables"}) {
-    const Result<Table> found =
-        reader.query("SELECT 1 FROM " + schema + ".sqlite_schema WHERE lower(name) = ?", name);
-    if (!found.ok()) return found.error();
-    if (!found->rows.empty()) return {std::nullopt};
-  }
-  CorrectionRequest out{{}, table.starts_with("stream_")};
-  const auto find_stream = [&](Snapshot& context) -> Result<void> {
-    if (!out.prefixed && !has_plain_table(table)) return {};
-    DUNLIN_TRY(check_prefix(words[place], *context.catalog));
-    const std::string prefix = out.prefixed ? "stream_" : "";
-    const std::string written = name_in(sql, words[place]).substr(prefix.size());
-    std::set<std::string> similar;
-    for (const auto& [stream, columns] : context.catalog->streams()) {
-      if (stream == written || Catalog::mark_capitals(stream) == written)
-        out.correction.streams = {stream};
-      if (prefix + lower(stream) == table) similar.insert(prefix + stream);
-    }
-    if (out.correction.streams.empty() && !similar.empty())
-      return wrong_case(prefix + written, similar);
-    return {};
-  };
-  DUNLIN_TRY(reader.scan(kCountTimeMax, find_stream));
-  if (out.correction.streams.empty()) return {std::nullopt};
-  if (is(words, place + 1, ".")) {
-    return refusal(
-        "name the stream without a dot; to remove a field's values, use UPDATE with "
-        "SET field = NULL");
-  }
-  DUNLIN_ASSIGN(const std::string plain, plain_sql(sql, parameters, table));
-  words = storage::words_of(plain);
-  DUNLIN_TRY(is(words, 0, "alter") ? read_rename(plain, words, place + 1, out)
-                                   : read_clauses(plain, words, place + 1, out.correction));
-  return {std::move(out)};
-}
 
 Result<Preview> preview_correction(Reader& reader, CorrectionRequest request) {
   return Planner(reader, std::move(request)).run();
-}
-
-Result<void> check_undo(Reader& reader, const std::string& id) {
-  TimeSpan lost;
-  const auto search = [&](Snapshot& context) -> Result<void> {
-    const Corrections& all = context.catalog->corrections();
-    const auto found = std::ranges::find(all, id, &Correction::id);
-    // An undo is the only way out of a correction that cannot be read.
-    if (found == all.end() || found->action == Correction::Action::unknown) return {};
-    Corrector corrector(*context.db, *context.catalog);
-    std::map<std::pair<std::uint64_t, bool>, std::vector<TimeSpan>> rolled;
-    const auto look = [&](const Catalog::Log& log, const Catalog::Stream& stream,
-                          const storage::ChunkInfo& chunk) -> Result<void> {
-      if (!lost.empty() || !selects_log(*found, log) ||
-          std::ranges::count(stream.corrections, id, &Correction::id) == 0)
-        return {};
-      DUNLIN_TRY(context.check_time());
-      DUNLIN_ASSIGN(const auto record, storage::History(*context.db).record(chunk));
-      DUNLIN_ASSIGN(RollupBody body, RollupBody::decode(record.body));
-      if (body.followed.contains(id)) {
-        lost.extend(body.followed[id]);
-      } else if (found->action == Correction::Action::remove) {
-        // The hours would return, and could not follow a later condition or update.
-        for (const Correction* const later : stream.corrections) {
-          const TimeSpan times =
-              chunk.times.intersection(found->times()).intersection(later->times());
-          if (later <= &*found || times.empty() || body.followed.contains(later->id) ||
-              !may_share_readings(*found, *later, {}))
-            continue;
-          DUNLIN_ASSIGN(const bool raw_only, corrector.needs_readings(*later));
-          if (raw_only) lost.extend(times);
-        }
-      }
-      // Points that were written anew would have to replace the deleted ones.
-      const Catalog::Shape& shape = *log.definitions->at(chunk.definition);
-      if (!deletes_values(*found) && !found->sets_tags()) return {};
-      for (const auto& [tags, hours] : body.series) {
-        if (hours.empty() || tag_value(tags, kDatabaseTag).empty() || !matches(tags, found->tags))
-          continue;
-        DUNLIN_ASSIGN(const bool covered,
-                      corrector.covers(*found, log, shape, chunk.entries.first));
-        const std::uint64_t series = series_hash(log.node + stream.name, tags);
-        const TimeSpan times = chunk.times.intersection(found->times());
-        for (const TimeSpan& other : rolled[{series, !covered}]) {
-          if (other.overlaps(times)) lost.extend(other.intersection(times));
-        }
-        rolled[{series, covered}].push_back(times);
-      }
-      return {};
-    };
-    return visit_rollups(context, found->times(), look);
-  };
-  if (const Result<void> done = reader.scan(kCheckTimeMax, search); !done.ok() && lost.empty()) {
-    return Error{done.error().code,
-                 "cannot check whether the original readings still exist; try again: " +
-                     done.error().context};
-  }
-  if (lost.empty()) return {};
-  return Error{Errc::invalid_argument,
-               "retention has deleted the original readings between " +
-                   utc_second_text(lost.first) + " and " + utc_second_text(lost.last) +
-                   ", so the correction " + id +
-                   " cannot be undone; only a rename can be reversed, by another one",
-               "retention"};
-}
-
-const Correction* dependent_of(const Correction& correction, const Corrections& all) {
-  // These follow the later renames.
-  std::set<std::string> streams(correction.streams.begin(), correction.streams.end()), columns;
-  if (correction.action == Correction::Action::rename_stream) streams = {correction.new_name};
-  if (correction.action == Correction::Action::rename_field)
-    columns = {correction.old_name, correction.new_name};
-  for (const Correction::Assignment& each : correction.set)
-    columns.insert(correction.column(each.column)->declared);
-  const Correction* newest = nullptr;
-  for (auto later = std::ranges::find(all, correction.id, &Correction::id);
-       later != all.end() && ++later != all.end();) {
-    const auto is_ours = [&streams](const std::string& stream) { return streams.contains(stream); };
-    if (later->undone || std::ranges::none_of(later->streams, is_ours)) continue;
-    if (!later->belongs_with(correction) &&
-        (correction.action == Correction::Action::rename_stream ||
-         (selects_by(*later, correction, columns) &&
-          may_share_readings(correction, *later, columns))))
-      newest = &*later;
-    if (later->action == Correction::Action::rename_stream) streams.insert(later->new_name);
-    if (columns.contains(later->old_name)) columns.insert(later->new_name);
-  }
-  return newest;
 }
 
 }  // namespace dunlin::corrections
