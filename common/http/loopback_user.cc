@@ -14,10 +14,12 @@
 #include <fstream>
 #include <memory>
 #include <mutex>
+#include <sstream>
 #include <string>
 
 #include "common/base/os/file_descriptor.h"
 #include "common/base/os/files.h"
+#include "common/base/text/text.h"
 
 namespace dunlin::http {
 
@@ -123,11 +125,12 @@ std::optional<SocketOwner> owner_by_proc(const Ends& ends) {
     std::ifstream table(ipv6_table ? "/proc/self/net/tcp6" : "/proc/self/net/tcp");
     for (std::string line; std::getline(table, line);) {
       const std::size_t at = line.find(wanted);
-      unsigned long user = 0, inode = 0;
-      // The columns are the state, the queues, a timer, retransmissions, uid, timeout and inode.
-      if (at != line.npos && std::sscanf(line.c_str() + at + wanted.size(),
-                                         "%*s %*s %*s %*s %lu %*s %lu", &user, &inode) == 2)
-        return SocketOwner{static_cast<uid_t>(user), inode != 0};
+      if (at == line.npos) continue;
+      std::istringstream columns(line.substr(at + wanted.size()));
+      std::string state, queues, timer, retransmissions, uid, timeout, inode;
+      columns >> state >> queues >> timer >> retransmissions >> uid >> timeout >> inode;
+      const std::optional<uid_t> user = number_from<uid_t>(uid);
+      if (columns && user) return SocketOwner{*user, inode != "0"};
     }
   }
   return std::nullopt;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/base/check.h"
 #include "common/base/telemetry/log.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/varint.h"
@@ -96,6 +97,7 @@ Result<void> Journal::open_file() {
 
 // Takes over the state of the last run, and returns the appends that the logs lack.
 Result<std::vector<replication::Append>> Journal::recover() {
+  DUNLIN_CHECK(file_.has_value());
   std::optional<journal::Checkpoint> fitting;
   std::map<std::uint64_t, replication::Append> sources;
   std::vector<ByteView> appended;
@@ -144,10 +146,8 @@ bool Journal::add(const replication::Append& append, std::uint64_t boot) {
   const Interval numbers = append.row_numbers();
   next_row_ = numbers.last + 1;
   if (append.rows.size() * append.rows.fields() > kJournalCellsMax) return false;
-  if (!file_ && !(open_file().ok() && compact())) {
-    file_.reset();
-    return false;
-  }
+  if (!file_ && !(open_file().ok() && compact())) file_.reset();
+  if (!file_) return false;
 
   scratch_.clear();
   journal::put_source_body(scratch_, append, boot);

@@ -320,7 +320,9 @@ Repeats::Repeat Repeats::repeat_of(const Table& table, const Kept& kept,
   const bool keeps_offset = self_.role != Role::agent;
   UtcMicros newest = 0;
   for (const Kept::Cell& cell : kept.cells) {
-    const auto place = static_cast<std::uint32_t>(*place_of_column(table, cell.column));
+    const auto found = place_of_column(table, cell.column);
+    if (!found) continue;
+    const auto place = static_cast<std::uint32_t>(*found);
     if (table.columns[place].definition.rule == Rule::counter) {
       const LogId& log = store_.logs()[cell.stamp.log];
       if (log.epoch != self_.log.epoch && !has_ended({log.node, log.epoch, kTablesTrack})) continue;

@@ -72,8 +72,11 @@ class GrantKeeper {
     const std::lock_guard lock(mutex_);
     if (changed_.exchange(false)) {
       Result<TableGrants> read = read_grants(context_);
-      if (read.ok()) stored_ = *std::move(read);
-      if (!read.ok()) changed_ = true;
+      if (read.ok()) {
+        stored_ = *std::move(read);
+      } else {
+        changed_ = true;
+      }
     }
     if (!stored_) return false;
     const Result<bool> here = api_of(context_).guard().has_customers();

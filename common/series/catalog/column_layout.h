@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <set>
 #include <unordered_set>
 #include <vector>
@@ -17,7 +18,7 @@ struct EmptyShapes {
 };
 
 // A stream has its fields' names as they are. A table needs names that SQL can tell apart.
-enum class ColumnsOf { stream, table };
+enum class ColumnsOf : std::uint8_t { stream, table };
 
 // Says that a node uses a schema.
 struct ShapeOfNode {

@@ -55,7 +55,7 @@ void KindRanking::fill(const Replacements& replaced, const EmptyShapes& empty,
   std::vector<Candidate> candidates;
   for (const auto& [source, rank] : ranks_) {
     const std::string node = source.node.to_string();
-    const std::string device = replaced.present(node);
+    const std::string& device = replaced.present(node);
     candidates.push_back({rank.standing, node == device, rank.order, source.shape, device});
   }
   std::ranges::sort(candidates, std::greater());

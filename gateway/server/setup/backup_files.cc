@@ -34,6 +34,7 @@ Result<void> copy_tree(const fs::path& from, const fs::path& to, const Omitted& 
   struct stat info {};
   if (::lstat(from.c_str(), &info) != 0) return os_error(from);
   const bool of_broker = from.parent_path().filename() == "broker";
+  if (of_broker && !S_ISREG(info.st_mode)) return {};
   std::error_code error;
   if (S_ISREG(info.st_mode) && (of_broker || !name.ends_with(".db"))) {
     // The broker's user can put a link in the place of a file at any time.
@@ -41,8 +42,6 @@ Result<void> copy_tree(const fs::path& from, const fs::path& to, const Omitted& 
     if (file.get() < 0) return os_error(from);
     ::unlink(to.c_str());
     fs::copy_file("/proc/self/fd/" + std::to_string(file.get()), to, error);
-  } else if (of_broker) {
-    return {};
   } else if (S_ISDIR(info.st_mode)) {
     if (is_present(from / ".dunlin") || info.st_uid == omitted.folders_of) {
       std::fprintf(stderr, "Warning: this leaves out %s; copy it yourself.\n", from.c_str());

@@ -82,11 +82,11 @@ void Inbox::close() {
   receipts_.clear();
 }
 
-bool Inbox::open_file() {
-  if (file_) return true;
+storage::MappedRecords* Inbox::open_file() {
+  if (file_) return &*file_;
   Result<storage::MappedRecords> opened = storage::MappedRecords::open(path_, kInboxBytesMax);
   if (opened.ok()) file_.emplace(*std::move(opened));
-  return opened.ok();
+  return file_ ? &*file_ : nullptr;
 }
 
 bool Inbox::knows(std::uint16_t packet, std::string_view topic, ByteView payload) {
@@ -116,7 +116,8 @@ std::uint64_t Inbox::add(std::uint16_t packet, std::string_view topic, ByteView 
     append_varint(record, each);
   record.insert(record.end(), topic.begin(), topic.end());
   record.insert(record.end(), payload.begin(), payload.end());
-  if (open_file() && file_->append(record)) waiting_.insert(last_number_);
+  storage::MappedRecords* const file = open_file();
+  if (file != nullptr && file->append(record)) waiting_.insert(last_number_);
   return last_number_;
 }
 
@@ -126,13 +127,13 @@ void Inbox::remove(const std::vector<std::uint64_t>& numbers) {
   for (const std::uint64_t number : numbers) {
     if (waiting_.erase(number) > 0) append_varint(record, number);
   }
-  if (record.size() == 1) return;
+  if (!file_ || record.size() == 1) return;
   if (!file_->append(record) || file_->used_bytes() > 2 * compacted_bytes_ + kInboxSlackBytes)
-    compact();
+    compact(*file_);
 }
 
-void Inbox::compact() {
-  std::vector<ByteView> kept = file_->records();
+void Inbox::compact(storage::MappedRecords& file) {
+  std::vector<ByteView> kept = file.records();
   std::erase_if(kept, [&](ByteView record) {
     PayloadReader in(record.subspan(1));
     return record.front() != kInboxMessage || !waiting_.contains(in.varint().value_or(0));
@@ -140,7 +141,7 @@ void Inbox::compact() {
   Bytes receipts{kInboxReceipts};
   for (const Receipt& receipt : receipts_) append_varint(receipts, receipt.key);
   kept.emplace_back(receipts);
-  if (file_->replace(kept)) compacted_bytes_ = file_->used_bytes();
+  if (file.replace(kept)) compacted_bytes_ = file.used_bytes();
 }
 
 }  // namespace dunlin::inputs

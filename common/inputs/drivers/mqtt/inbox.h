@@ -41,8 +41,8 @@ class Inbox {
     std::uint64_t key = 0;  // the packet's id, and a hash of its message
     Instant at;
   };
-  bool open_file();
-  void compact();
+  storage::MappedRecords* open_file();  // null if it fails
+  void compact(storage::MappedRecords& file);
 
   std::mutex mutex_;
   std::string path_;

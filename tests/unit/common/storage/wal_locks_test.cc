@@ -32,7 +32,8 @@ class WalReset : public testing::Test {
   // Takes or releases the lock that a checkpoint of the other connection holds while it runs.
   int change_checkpoint_lock(int action) {
     sqlite3_file* file = nullptr;
-    sqlite3_file_control(other_.raw(), "main", SQLITE_FCNTL_FILE_POINTER, &file);
+    sqlite3_file_control(other_.raw(), "main", SQLITE_FCNTL_FILE_POINTER,
+                         static_cast<void*>(&file));
     return file->pMethods->xShmLock(file, 1, 1, action | SQLITE_SHM_EXCLUSIVE);
   }
 

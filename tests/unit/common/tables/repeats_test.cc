@@ -7,6 +7,7 @@
 #include <map>
 #include <random>
 
+#include "common/base/os/files.h"
 #include "common/core/log/limits.h"
 #include "tests/unit/common/tables/replica.h"
 
@@ -194,7 +195,7 @@ TEST_F(LaterInsert, WinsAfterARebuildAndARestartAndIsRepeatedOnce) {
 TEST_F(LaterInsert, IsNotRepeatedAgainWhenTheTablesLoseItsCommit) {
   b_.write("INSERT INTO jobs(id, a, n) VALUES(1, 'new', 7)", kNow + 30);
   b_.pull(a_);
-  b_.append(*b_.tables().repeat()->op);
+  b_.append(b_.tables().repeat()->op.value());
   const std::size_t logged = b_.log().size();
   b_.open();
   b_.hear(b_);
@@ -242,7 +243,7 @@ TEST_F(LaterInsert, WinsWithMoreRowsAndBytesThanOneChangeHas) {
     b_.write("UPDATE jobs SET " + column + " = zeroblob(47900) WHERE id = 5", kNow + 31);
   for (int round = 0; round < 3; ++round) meet(all_);
   for (const Entry& entry : b_.log())
-    EXPECT_LE(change_in(entry.ops[0])->cbor.size(), kEntryOpsBytesMax);
+    EXPECT_LE(change_in(entry.ops[0]).value().cbor.size(), kEntryOpsBytesMax);
   EXPECT_EQ(a_.query("SELECT count(*), sum(n), max(length(a)), max(length(b)) FROM jobs"),
             "1000|1000|47900|47900\n");
 }
@@ -313,8 +314,8 @@ void run_random_writes(std::uint64_t seed) {
 }
 
 TEST(Repeats, RandomWritesEndAlikeAndTheLastInsertStays) {
-  const char* const given = std::getenv("DUNLIN_SEEDS");
-  const std::uint64_t seeds = given != nullptr ? std::stoull(given) : 10;
+  const std::string given = environment_variable("DUNLIN_SEEDS");
+  const std::uint64_t seeds = given.empty() ? 10 : std::stoull(given);
   for (std::uint64_t seed = 1; seed <= seeds && !testing::Test::HasFailure(); ++seed)
     run_random_writes(seed);
 }
