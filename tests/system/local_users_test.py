@@ -166,7 +166,8 @@ def test_the_group_keeps_its_socket(rig):
                 gate.data.chmod(mode)
             def query(user, groups):
                 return subprocess.run([program, "sql", "SELECT code FROM door", "--data-dir", gate.data],
-                                      user=user, group=user, extra_groups=groups, env={}, capture_output=True, text=True)
+                                      user=user, group=user, extra_groups=groups, env={},
+                                      capture_output=True, text=True, check=False)
             rig.eventually(lambda: expect("4711" in (done := query(MEMBER, [GROUP])).stdout, done.stderr))
             expect(query(STRANGER, []).returncode != 0, "a stranger reads")
     finally:

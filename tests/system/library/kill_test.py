@@ -18,7 +18,7 @@ import dunlin
 from tests.support.machine import Machine
 from tests.support.rig import Client, Node, expect, same
 
-SEED = int(os.environ.get("DUNLIN_SEED", 1))
+SEED = int(os.environ.get("DUNLIN_SEED", "1"))
 KILLS = 8
 # Names each reading before and after its append. Entries end within the second kind of append.
 LOGGER = """
@@ -191,7 +191,7 @@ def test_an_input_takes_a_backlog_that_is_larger_than_its_queue(rig, broker):
         expect(node.sql("SELECT 1 FROM samples WHERE stream = 'queued'"), "no message has come")
     rig.eventually(is_subscribed)
     node.stop()
-    publish('{"n": %d, "text": "%s"}\n' % (n, "x" * 12_000) for n in range(900))
+    publish(f'{{"n": {n}, "text": "{"x" * 12_000}"}}\n' for n in range(900))
     node.start()
     rig.eventually(lambda: check_once(numbers(node, "queued"), range(900)))
 

@@ -152,8 +152,9 @@ def test_the_program_of_a_peer_starts_on_a_full_disk(rig, mount, key, end):
 
 def test_a_killed_program_opens_its_folder_on_a_full_disk(mount, key):
     disk = mount(24)
-    subprocess.run([sys.executable, "-c", f"import dunlin, os; db = dunlin.open('{disk}', group='{key.read_text().strip()}');"
-                    "db.append('log', n=1); os._exit(0)"], check=True)
+    program = (f"import dunlin, os; db = dunlin.open('{disk}', group='{key.read_text().strip()}');"
+               "db.append('log', n=1); os._exit(0)")
+    subprocess.run([sys.executable, "-c", program], check=True)
     fill(disk, 0)
     with dunlin.open(disk, group=key) as db:
         assert span(db) == (1, 1, 1)

@@ -45,7 +45,7 @@ def test_a_peer_that_writes_after_a_rollback_of_its_disk_heals(rig, key):
         neighbour.execute("CREATE TABLE c(k INTEGER PRIMARY KEY, n INTEGER COUNTER); INSERT INTO c VALUES(1, 0)")
         neighbour.kv["first"] = 0
         run_linked(0)
-        if (mounted := subprocess.run(overlay, capture_output=True, text=True)).returncode != 0:
+        if (mounted := subprocess.run(overlay, capture_output=True, text=True, check=False)).returncode != 0:
             pytest.skip(f"the kernel mounts no overlay: {mounted.stderr.strip()}")
         run_linked(1)
         assert neighbour.query("SELECT count(DISTINCT epoch) FROM stream_air").fetchone() == (1,)
