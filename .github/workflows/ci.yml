@@ -32,6 +32,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0  # the linters learn from the history which files are new
       - uses: actions/setup-node@v4
         with:
           node-version: 26
