@@ -196,30 +196,28 @@ std::string in_plain_words(const std::string& error, const std::string& line) {
 Result<void> write_accepted(const std::string& path, std::vector<std::string> lines,
                             const CheckConfig& check, std::vector<std::string>& mistakes) {
   DUNLIN_TRY(write_through(path, "", 0644));
-  const std::vector<std::string> foreign = check();
+  const std::vector<config::Mistake> foreign = check();
   // The boot must not take long, however many mistakes the file has.
   for (int round = 0; round < 32; ++round) {
     std::string text;
     for (const std::string& line : lines) text += line + "\n";
     DUNLIN_TRY(write_through(path, text, 0644));
-    std::vector<std::string> errors = check();
-    for (const std::string& each : foreign) std::erase(errors, each);
+    std::vector<config::Mistake> errors = check();
+    for (const config::Mistake& each : foreign) std::erase(errors, each);
     if (errors.empty()) return {};
     // A conflict may end when the other table is left out for its own mistake.
-    const auto conflict = [](const std::string& each) {
-      return each.find("another [[input]]") != each.npos;
+    const auto conflict = [](const config::Mistake& each) {
+      return each.kind == config::Mistake::Kind::conflict;
     };
     if (!std::ranges::all_of(errors, conflict)) std::erase_if(errors, conflict);
     const std::vector<std::string> before = lines;
-    for (const std::string& error : errors) {
-      if (!error.starts_with(path + ":")) continue;
-      const std::size_t line = std::strtoul(error.c_str() + path.size() + 1, nullptr, 10);
-      if (line == 0 || line > lines.size()) continue;
+    for (const config::Mistake& error : errors) {
+      const std::size_t line = error.line;
+      if (error.source != path || line == 0 || line > lines.size()) continue;
       std::size_t at = line - 1;
-      const std::string what =
-          in_plain_words(error.substr(error.find(' ', path.size()) + 1), before[at]);
+      const std::string what = in_plain_words(error.detail(), before[at]);
       // A leftover # before [[input]] must not cost the sensor above it.
-      const bool headless = repeats_type(error);
+      const bool headless = repeats_type(error.what);
       while (at > 0 && !begins_table(before[at]) &&
              !(headless && before[at].find("[[input]]") != std::string::npos))
         --at;
@@ -230,7 +228,7 @@ Result<void> write_accepted(const std::string& path, std::vector<std::string> li
       } while (at < lines.size() && !begins_table(before[at]));
     }
     if (lines != before) continue;
-    mistakes.push_back(std::string(kCardFile) + ": " + errors.front());
+    mistakes.push_back(std::string(kCardFile) + ": " + errors.front().text());
     break;
   }
   mistakes.push_back("The device ignores all sensors in dunlin.txt until that is corrected.");

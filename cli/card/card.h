@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/config/mistake.h"
 #include "dunlin/result.h"
 
 // What a device with an image does with its boot partition (docs/reference/card.md). The scripts in
@@ -17,8 +18,8 @@ struct Folders {
   std::string boot = "/boot", run = "/run/dunlin", data = "/data/agent";
 };
 
-// Returns the errors of the agent's present configuration, as "FILE:LINE: TEXT".
-using CheckConfig = std::function<std::vector<std::string>()>;
+// Returns the errors of the agent's present configuration.
+using CheckConfig = std::function<std::vector<config::Mistake>()>;
 
 // Reads dunlin.txt, and moves its secrets to device.secrets. Call it again after a power cut.
 //

@@ -30,15 +30,18 @@ class AsAgentUser {
   ~AsAgentUser() { DUNLIN_CHECK(::seteuid(0) == 0 && ::setegid(0) == 0); }
 };
 
-std::vector<std::string> errors_of_image_config() {
+std::vector<config::Mistake> errors_of_image_config() {
   const AsAgentUser user;
   const card::Folders folders;
-  auto document = config::Document::load({folders.run + "/agent.toml", {}});
-  if (!document.ok()) return {document.error().context};
+  config::Mistake syntax_error;
+  auto document = config::Document::load({folders.run + "/agent.toml", {}}, &syntax_error);
+  if (!document.ok() && syntax_error.source.empty())
+    return {config::Mistake{"dunlin", document.error().context}};
+  if (!document.ok()) return {syntax_error};
   (void)agent::read_agent_config(document->root());
   if (daemon::read_node_config(document->root(), Role::agent).database.data_dir != folders.data)
     document->root().table("node").add_error("data_dir", "cannot be changed in an image");
-  return document->errors();
+  return document->mistakes();
 }
 
 // Asks wpa_supplicant through its control socket. Returns "" if it does not answer.

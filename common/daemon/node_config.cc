@@ -212,7 +212,7 @@ void read_broker(config::Table broker, NodeConfig& out) {
   for (const std::string& text : urls) {
     const Result<BrokerUrl> url = BrokerUrl::parse(text);
     if (!url.ok()) {
-      broker.add_error("url", url.error().context);
+      broker.reject("url", url.error().context);
     } else if (!url->tls && !out.member_files.certificate.empty()) {
       broker.add_error(
           "url", "should begin with mqtts:// or wss://, because a member of a fleet uses TLS");
@@ -229,7 +229,7 @@ void read_broker(config::Table broker, NodeConfig& out) {
   options.keep_alive = std::chrono::ceil<std::chrono::seconds>(keep_alive);
   if (broker.has("keep_alive") &&
       (keep_alive < std::chrono::seconds(5) || keep_alive > std::chrono::hours(18)))
-    broker.add_error("keep_alive", "should be from 5s to 18h");
+    broker.reject("keep_alive", "should be from 5s to 18h");
 }
 
 // Reads [group], and refuses what only a fleet has.
@@ -276,7 +276,7 @@ std::uint64_t read_rate(config::Table& table, const char* key, const std::string
   if (text.empty() || text == "0") return 0;
   const Result<std::uint64_t> bytes = parse_size(text.substr(0, text.rfind('/')));
   if (text.ends_with(per) && bytes.ok()) return std::max<std::uint64_t>(*bytes, 1);
-  table.add_error(key, "should be a size and " + per + ", such as \"5MB" + per + "\"");
+  table.reject(key, "should be a size and " + per + ", such as \"5MB" + per + "\"");
   return 0;
 }
 
@@ -302,15 +302,15 @@ void read_link(config::Table link, LogDatabaseOptions& options) {
   out.send_interval = link.duration("send_interval", out.send_interval);
   if (out.send_interval.count() > 0 &&
       (out.send_interval < std::chrono::seconds(1) || out.send_interval > kSendIntervalMax))
-    link.add_error("send_interval", "should be from 1s to 31d, or 0");
+    link.reject("send_interval", "should be from 1s to 31d, or 0");
   out.budget_bytes = read_rate(link, "budget", "/month");
   if (out.budget_bytes > 0 &&
       (out.budget_bytes < kBudgetBytesMin || out.budget_bytes > kBudgetBytesMax))
-    link.add_error("budget", "should be from 500kB/month to 1000GB/month");
+    link.reject("budget", "should be from 500kB/month to 1000GB/month");
   out.billing_day = static_cast<int>(link.integer("billing_day", 1, 1, 28));
   out.catch_up_bytes_per_second = read_rate(link, "catch_up_rate", "/s");
   if (out.catch_up_bytes_per_second > 0 && out.catch_up_bytes_per_second < 100)
-    link.add_error("catch_up_rate", "should be at least 100B/s");
+    link.reject("catch_up_rate", "should be at least 100B/s");
   out.disconnect = link.boolean("disconnect", false);
   if (out.disconnect && !out.paced()) link.add_error("disconnect", "needs send_interval or budget");
   if (out.disconnect && out.budget_bytes > 0 && out.budget_bytes < 2 * kBudgetBytesMin)
@@ -334,7 +334,7 @@ void read_archive(config::Table archive, LogDatabaseOptions& options) {
   std::set<NodeId> once;
   for (const std::string& gateway : options.archive_gateways) {
     const Result<NodeId> id = NodeId::from_string(gateway);
-    if (!id.ok()) archive.add_error("gateways", "should be node ids of 32 hexadecimal digits");
+    if (!id.ok()) archive.reject("gateways", "should be node ids of 32 hexadecimal digits");
     if (id.ok() && !once.insert(*id).second) archive.add_error("gateways", "names a gateway twice");
   }
   const std::size_t most = options.archive_gateways.empty() ? 16 : options.archive_gateways.size();
@@ -511,7 +511,7 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   const std::uint64_t limit = storage.size("max_bytes", options.size_limit());
   if (storage.has("max_bytes")) options.bytes_max = limit;
   if (options.size_limit() != 0 && options.size_limit() < 1024 * 1024)
-    storage.add_error("max_bytes", "should be at least 1MiB, or 0");
+    storage.reject("max_bytes", "should be at least 1MiB, or 0");
   options.disk_free_min = storage.size(
       "min_free_bytes", role == Role::gateway ? kGatewayDiskFreeMin : options.disk_free_min);
   options.table_quota = storage.size("table_quota", options.table_quota);

@@ -85,7 +85,7 @@ CsvFormat CsvFormat::from(config::Table& table, bool header_default) {
     if (delimiter.size() == 1 && delimiter != "\"" && delimiter != "\n") {
       format.delimiter = delimiter[0];
     } else {
-      table.add_error("delimiter", "should be one character, and neither a quote nor a line end");
+      table.reject("delimiter", "should be one character, and neither a quote nor a line end");
     }
   }
   if (table.has("decimal")) format.decimal_comma = table.choice("decimal", ".", {".", ","}) == ",";
@@ -94,7 +94,7 @@ CsvFormat CsvFormat::from(config::Table& table, bool header_default) {
   for (const auto& [column, text] : columns.text_pairs()) {
     Result<FieldSpec> spec = parse_field_spec(text);
     if (!spec.ok()) {
-      columns.add_error(column, spec.error().context);
+      columns.reject(column, spec.error().context);
     } else if (!fields.insert(spec->field.name).second) {
       columns.add_error(column,
                         "another column already has the field " + excerpt(spec->field.name));

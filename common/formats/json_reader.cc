@@ -479,7 +479,7 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
   for (const auto& [key, text] : fields.text_pairs()) {
     Result<FieldSpec> spec = parse_field_spec(text);
     if (!spec.ok()) {
-      fields.add_error(key, spec.error().context);
+      fields.reject(key, spec.error().context);
       continue;
     }
     reader.mappings_.push_back({key_from(key), std::move(spec).value()});

@@ -70,7 +70,7 @@ class NumberParser final : public Parser {
 
 DataFormat number_format(config::Table& table, Source) {
   const Result<FieldSpec> spec = parse_field_spec(table.text("field", "value:double"));
-  if (!spec.ok()) table.add_error("field", spec.error().context);
+  if (!spec.ok()) table.reject("field", spec.error().context);
   if (spec.ok() && spec->field.type == FieldType::tag)
     table.add_error("field", "cannot be a tag, because a reading needs a value");
   return {parsers_of<NumberParser>(spec.ok() ? spec->field : Field{})};

@@ -116,7 +116,7 @@ std::function<std::unique_ptr<Parser>()> regex_parsers(config::Table& table) {
     check_group(fields, group, group);
     const Result<FieldSpec> spec = parse_field_spec(text);
     if (spec.ok()) rules->fields[group] = *spec;
-    if (!spec.ok()) fields.add_error(group, spec.error().context);
+    if (!spec.ok()) fields.reject(group, spec.error().context);
   }
   for (const std::string& tag : tags_key(table)) {
     check_group(table, "tags", tag);

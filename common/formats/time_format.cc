@@ -60,7 +60,7 @@ TimeFormat TimeFormat::from(config::Table& table) {
   Result<TimeFormat> format =
       from(table.text("time_format", "auto"), zone.ok() ? *std::move(zone) : TimeZone());
   if (format.ok()) return *std::move(format);
-  table.add_error("time_format", format.error().context);
+  table.reject("time_format", format.error().context);
   return {};
 }
 

@@ -35,7 +35,7 @@ std::chrono::microseconds interval_key(config::Table& table, std::chrono::micros
   using namespace std::chrono_literals;
   const std::chrono::microseconds interval = table.duration("interval", fallback);
   if (interval < 1ms || interval > 24h * 366) {
-    table.add_error("interval", "should be within 1ms to 366d");
+    table.reject("interval", "should be within 1ms to 366d");
     return fallback;
   }
   return interval;

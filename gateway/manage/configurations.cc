@@ -32,8 +32,8 @@ Result<SqlResult> configuration_of(const FleetView& view, const NodeId& id) {
   std::map<std::string, std::string> scopes = view.plan.scopes_of_settings(device);
   fleet::Settings wanted = view.plan.desired_for(device, utc_now()).settings;
   for (config::Document::Value& value : document.values()) {
-    if (constexpr std::string_view kSetting = "setting "; value.source.starts_with(kSetting)) {
-      std::string key = value.source.substr(kSetting.size());
+    if (value.source.starts_with(config::kSettingSource)) {
+      std::string key = value.source.substr(config::kSettingSource.size());
       if (!running.contains(key))
         key = key.substr(0, key.find('.', sizeof "input"));  // a definition
       const bool is_wanted = running.contains(key) && wanted[key] == running.at(key);

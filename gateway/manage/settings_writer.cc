@@ -198,8 +198,10 @@ std::optional<Error> SettingsWriter::refusal_by(const Group& group, const Change
     text = own.error().context;
   } else if (is_too_large(group.known.settings, *own)) {
     text = "its settings would take more than 30 KiB; put large inputs into its own files";
-  } else if (!consent.force && (text = inputs::error_of_settings(group.known, *own))) {
-    for (const std::string& each : inputs::added_errors(group.known, *own))
+  } else if (const auto error =
+                 consent.force ? std::nullopt : inputs::error_of_settings(group.known, *own)) {
+    text = error->text;
+    for (const config::Mistake& each : inputs::added_errors(group.known, *own))
       errors.push_back(inputs::key_error(each));
   }
   if (!text) return std::nullopt;
@@ -328,12 +330,12 @@ auto SettingsWriter::check_labels(const std::vector<fleet::Label>& changed, Cons
       if (!error && !consent.confirm) DUNLIN_TRY(inputs::check_reachable(known, changes));
       if (!error) continue;
       // The device can get the password of a label's input only once it has the label.
-      if (inputs::key_error(*error).key == "password") {
+      if (error->first_key == "password") {
         without_password += names.size();
         continue;
       }
       refusing += names.size();
-      reason = refusal_text(names.front(), "the resulting settings", *error);
+      reason = refusal_text(names.front(), "the resulting settings", error->text);
     }
   }
   if (refusing == by_node.size() && std::ranges::any_of(changed, &fleet::Label::attached))

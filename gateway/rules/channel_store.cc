@@ -68,9 +68,9 @@ Result<ConfiguredChannel> channel_of_client(const nlohmann::json& keys) {
   if (!document.ok()) return {Errc::invalid_argument, "the settings have an invalid value"};
   ConfiguredChannel made =
       read_channel(document->root(), {setting_in(keys, "password"), setting_in(keys, "token")});
-  const std::vector<std::string> errors = document->errors();
+  const std::vector<config::Mistake> errors = document->mistakes();
   if (errors.empty()) return made;
-  return {Errc::invalid_argument, errors[0].substr(errors[0].find(": ") + 2)};
+  return {Errc::invalid_argument, errors[0].detail()};
 }
 
 }  // namespace

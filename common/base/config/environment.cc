@@ -41,6 +41,10 @@ Tree* step(Tree& tree, const std::string& key, const std::string& variable) {
   return &tree.members.back().value;
 }
 
+Mistake no_such_key(const std::string& source) {
+  return {source, "the configuration has no such key", Mistake::Kind::invalid};
+}
+
 Tree override_of(const std::string& origin, const std::string& value) {
   Tree tree;
   tree.kind = Tree::Kind::text;
@@ -83,7 +87,7 @@ Result<Tree*> named_table(Tree& root, const std::string& section, const std::str
     return {section == "input" ? Errc::not_found : Errc::config,
             "no [[" + section + "]] is called " + name + did_you_mean(name, names)};
   Tree& added = tables->items.emplace_back();
-  added.file = "setting " + section + "." + name;
+  added.file = std::string(kSettingSource) + section + "." + name;
   added.members.push_back({name_key, override_of(added.file, name)});
   return &added;
 }
@@ -165,15 +169,15 @@ Result<std::string> expand_all(std::string_view text, const Environment& environ
 }
 
 void substitute(Tree& tree, const std::string& section, const std::string& key,
-                const Environment& environment, std::vector<std::string>& errors) {
+                const Environment& environment, std::vector<Mistake>& errors) {
   if (tree.kind == Tree::Kind::text) {
     if (tree.from_environment) return;
     Result<std::string> text = expand_all(tree.text, environment, tree.variables);
     if (text.ok()) {
       tree.text = std::move(text).value();
     } else {
-      errors.push_back(tree.place() + ": " + (section.empty() ? "" : "[" + section + "] ") + key +
-                       ": " + text.error().context);
+      errors.push_back({tree.file, text.error().context, Mistake::Kind::other, tree.line,
+                        section.empty() ? "" : "[" + section + "]", key});
     }
   }
   const std::string inside = section.empty() || key.empty() ? section + key : section + "." + key;
@@ -185,7 +189,7 @@ void substitute(Tree& tree, const std::string& section, const std::string& key,
 
 }  // namespace
 
-void apply_overrides(Tree& root, const Environment& environment, std::vector<std::string>& errors) {
+void apply_overrides(Tree& root, const Environment& environment, std::vector<Mistake>& errors) {
   constexpr std::string_view kPrefix = "DUNLIN_";
   struct Override {
     std::string variable;
@@ -208,7 +212,7 @@ void apply_overrides(Tree& root, const Environment& environment, std::vector<std
       if (node != nullptr) node = step(*node, key, variable);
     }
     if (!is_replaceable(node, variable)) {
-      if (path.size() > 1) errors.push_back(variable + ": the configuration has no such key");
+      if (path.size() > 1) errors.push_back(no_such_key(variable));
       continue;
     }
     *node = override_of(variable, value);
@@ -250,18 +254,18 @@ std::string name_of_table(const std::string& section, Tree& table) {
 }
 
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
-                    std::vector<std::string>& errors, bool reports_absent) {
+                    std::vector<Mistake>& errors, bool reports_absent) {
   for (const auto& [key, value] : settings) {
-    const std::string origin = "setting " + key;
+    const std::string origin = std::string(kSettingSource) + key;
     std::vector<std::string> path = split_key(key);
     // Functions walk the tree by recursion, so its depth needs a bound.
     if (constexpr std::size_t kPartsMax = 16; path.size() > kPartsMax) {
-      errors.push_back(origin + ": the configuration has no such key");
+      errors.push_back(no_such_key(origin));
       continue;
     }
     if (const std::optional<std::string> name = defined_input(key)) {
       const Result<void> defined = define_input(root, *name, value);
-      if (!defined.ok()) errors.push_back(origin + ": " + defined.error().context);
+      if (!defined.ok()) errors.push_back({origin, defined.error().context});
       continue;
     }
     Tree* node = &root;
@@ -284,7 +288,7 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
       if (!table.ok()) {
         const bool lacks_input = path[0] == "input" && table.error().code == Errc::not_found;
         if (!lacks_input || (reports_absent && path.back() != "password"))
-          errors.push_back(origin + ": " + table.error().context);
+          errors.push_back({origin, table.error().context});
         continue;
       }
       node = *table;
@@ -292,7 +296,7 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
     }
     for (const std::string& part : path) node = node == nullptr ? node : step(*node, part, origin);
     if (!is_replaceable(node, origin)) {
-      errors.push_back(origin + ": the configuration has no such key");
+      errors.push_back(no_such_key(origin));
       continue;
     }
     std::string replaced = node->remote ? node->replaced : node->text;
@@ -302,7 +306,7 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
   }
 }
 
-void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& errors) {
+void substitute(Tree& tree, const Environment& environment, std::vector<Mistake>& errors) {
   substitute(tree, "", "", environment, errors);
 }
 

@@ -43,7 +43,7 @@ std::string contents_of(const Tree& tree) {
   return out + ")";
 }
 
-Result<Tree> parse_file(const std::string& path) {
+Result<Tree> parse_file(const std::string& path, Mistake* syntax_error) {
   std::error_code ignored;
   if (!std::filesystem::exists(path, ignored)) {
     return Error{Errc::not_found, path + ": there is no such file"};
@@ -51,7 +51,7 @@ Result<Tree> parse_file(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
   const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
   if (!file.good() && !file.eof()) return Error{Errc::io, path + ": cannot be read"};
-  return parse_toml(text, path);
+  return parse_toml(text, path, syntax_error);
 }
 
 // Returns the extra configuration files beside NAME.toml: first conf.d/*.toml, then NAME.d/*.toml.
@@ -72,19 +72,25 @@ std::vector<std::string> drop_ins(const std::filesystem::path& path) {
   return out;
 }
 
+std::string section_of(const std::string& path, bool in_array) {
+  if (path.empty()) return "";
+  return in_array ? "[[" + path + "]]" : "[" + path + "]";
+}
+
 // Reports unknown keys, also in nested tables. A table that the program never opened counts as one
 // unknown key.
 void find_unknown(const Tree& table, const std::string& path, bool in_array,
-                  std::vector<std::string>& errors) {
+                  std::vector<Mistake>& errors) {
   for (const auto& [key, member] : table.members) {
     const std::string member_path = path.empty() ? key : path + "." + key;
     const bool known = std::find(table.known.begin(), table.known.end(), key) != table.known.end();
     if (!known) {
       if (member.optional) continue;
-      std::string section = path;
-      if (!path.empty()) section = in_array ? "[[" + path + "]] " : "[" + path + "] ";
-      errors.push_back(member.place() + ": " + section + key + ": unknown key" +
-                       did_you_mean(key, table.known));
+      const std::string suggestion = did_you_mean(key, table.known);
+      errors.push_back(
+          {member.file, "unknown key" + suggestion,
+           suggestion.empty() ? Mistake::Kind::unknown_key : Mistake::Kind::misspelt_key,
+           member.line, section_of(path, in_array), key});
     } else if (member.opened) {
       find_unknown(member, member_path, false, errors);
     } else {
@@ -135,8 +141,9 @@ std::vector<std::string> split_commas(std::string_view text) {
 }
 
 void Table::add_defaults(std::string_view toml, const std::string& origin) {
-  Result<Tree> defaults = parse_toml(toml, origin);
-  if (!defaults.ok()) return state_->errors.push_back(defaults.error().context);
+  Mistake syntax_error;
+  Result<Tree> defaults = parse_toml(toml, origin, &syntax_error);
+  if (!defaults.ok()) return state_->errors.push_back(syntax_error);
   mark_as_default(*defaults);
   if (tree_ != nullptr) merge_defaults(*tree_, *defaults);
 }
@@ -155,8 +162,8 @@ bool Table::is_foreign() const {
   return state_->foreign;
 }
 
-std::vector<std::string> Table::errors_of(const std::function<void()>& read) {
-  std::vector<std::string> errors = std::exchange(state_->errors, {});
+std::vector<Mistake> Table::mistakes_of(const std::function<void()>& read) {
+  std::vector<Mistake> errors = std::exchange(state_->errors, {});
   read();
   errors.swap(state_->errors);
   if (tree_ == nullptr) return errors;
@@ -193,7 +200,7 @@ Tree* Table::ask(std::string_view key) const {
 std::string Table::path(std::string_view key, std::string fallback) {
   const Tree* const member = ask(key);
   if (member != nullptr && member->remote) {
-    add_error(key, "names a file, so only the device's own configuration may set it");
+    reject(key, "names a file, so only the device's own configuration may set it");
     return fallback;
   }
   const std::string given = text(key, std::move(fallback));
@@ -204,21 +211,23 @@ std::string Table::path(std::string_view key, std::string fallback) {
   return file.substr(0, file.rfind('/') + 1) + given;
 }
 
-std::string Table::where(std::string_view key) const {
+Mistake Table::mistake_at(std::string_view key, const std::string& what, Mistake::Kind kind) const {
   const Tree* member = tree_ == nullptr ? nullptr : tree_->find(key);
   const Tree* at = member != nullptr ? member : tree_;
   // The root table and absent tables have no line number.
-  std::string place = at == nullptr || at->file.empty() ? state_->root.file : at->place();
-  if (member == nullptr && tree_ == &state_->root) place = state_->root.file;
-  std::string section = in_array_ ? "[[" + path_ + "]] " : "[" + path_ + "] ";
-  if (path_.empty()) section.clear();
-  return place + ": " + section + std::string(key);
+  const bool has_place = at != nullptr && at != &state_->root && !at->file.empty();
+  return {has_place ? at->file : state_->root.file,
+          what,
+          kind,
+          has_place ? at->line : 0,
+          section_of(path_, in_array_),
+          std::string(key)};
 }
 
 void Table::wrong(std::string_view key, std::string_view wanted, const Tree& found) {
   std::string is(name_of(found.kind));
   if (found.kind == Tree::Kind::text) is = "\"" + found.text.substr(0, 64) + "\"";
-  add_error(key, "should be " + std::string(wanted) + ", not " + is);
+  reject(key, "should be " + std::string(wanted) + ", not " + is);
 }
 
 std::string Table::text(std::string_view key, std::string fallback) {
@@ -251,7 +260,7 @@ std::int64_t Table::integer(std::string_view key, std::int64_t fallback, std::in
   if (number && *number >= min && *number <= max) return *number;
   const std::string range = std::to_string(min) + " to " + std::to_string(max);
   if (number) {
-    add_error(key, "should be within " + range + ", not " + std::to_string(*number));
+    reject(key, "should be within " + range + ", not " + std::to_string(*number));
   } else {
     wrong(key, "an integer within " + range, *value);
   }
@@ -268,7 +277,7 @@ double Table::real(std::string_view key, double fallback, double min, double max
   if (number && *number >= min && *number <= max) return *number;
   const std::string range = shown(min) + " to " + shown(max);
   if (number) {
-    add_error(key, "should be within " + range + ", not " + shown(*number));
+    reject(key, "should be within " + range + ", not " + shown(*number));
   } else {
     wrong(key, "a number within " + range, *value);
   }
@@ -324,10 +333,9 @@ std::string Table::choice(std::string_view key, std::string fallback,
   }
   std::string list;
   for (const std::string& name : allowed) list += (list.empty() ? "" : ", ") + name;
-  add_error(key, (is_text ? "unknown value \"" + value->text.substr(0, 64) + "\""
-                          : "should be a text, not " + std::string(name_of(value->kind))) +
-                     " (one of " + list + ")" +
-                     (is_text ? did_you_mean(value->text, allowed) : ""));
+  reject(key, (is_text ? "unknown value \"" + value->text.substr(0, 64) + "\""
+                       : "should be a text, not " + std::string(name_of(value->kind))) +
+                  " (one of " + list + ")" + (is_text ? did_you_mean(value->text, allowed) : ""));
   return fallback;
 }
 
@@ -421,17 +429,22 @@ std::vector<std::pair<std::string, std::string>> Table::text_pairs() {
   return out;
 }
 
-void Table::add_error(std::string_view key, const std::string& what) {
-  state_->errors.push_back(where(key) + ": " + what);
+void Table::add_error(std::string_view key, const std::string& what, Mistake::Kind kind) {
+  state_->errors.push_back(mistake_at(key, what, kind));
 }
 
-void Table::add_error(const Error& error) {
-  const std::string& text = error.context;
-  const std::size_t place = std::min(text.find(": ", text.find("]] ")), text.size());
-  const bool known = std::ranges::any_of(state_->errors, [&](const std::string& each) {
-    return each.compare(0, place, text, 0, place) == 0;
+void Table::reject(std::string_view key, const std::string& what) {
+  add_error(key, what, Mistake::Kind::invalid);
+}
+
+Error Table::give_up(std::string_view key, const std::string& what) {
+  const Mistake mistake = mistake_at(key, what, Mistake::Kind::other);
+  const bool known = std::ranges::any_of(state_->errors, [&](const Mistake& each) {
+    return each.source == mistake.source && each.line == mistake.line &&
+           each.section == mistake.section && each.key == mistake.key;
   });
-  if (!known) state_->errors.push_back(text);
+  if (!known) state_->errors.push_back(mistake);
+  return {Errc::config, mistake.text()};
 }
 
 Document::Document(Tree tree, const Environment& environment)
@@ -442,11 +455,12 @@ Document::Document(Tree tree, const Environment& environment)
   state_->outline = outline_of(state_->root);
 }
 
-Result<Document> Document::load(const Source& source) {
+Result<Document> Document::load(const Source& source, Mistake* syntax_error) {
   const bool has_file = !source.path.empty();
-  DUNLIN_ASSIGN(Tree tree, has_file ? parse_file(source.path) : parse_toml("", "defaults"));
+  DUNLIN_ASSIGN(Tree tree,
+                has_file ? parse_file(source.path, syntax_error) : parse_toml("", "defaults"));
   for (const std::string& path : has_file ? drop_ins(source.path) : std::vector<std::string>()) {
-    DUNLIN_ASSIGN(Tree later, parse_file(path));
+    DUNLIN_ASSIGN(Tree later, parse_file(path, syntax_error));
     merge(tree, std::move(later));
   }
   Document document(std::move(tree), source.environment);
@@ -460,9 +474,15 @@ Result<Document> Document::parse(std::string_view toml, const std::string& name,
   return Document(std::move(tree), environment);
 }
 
-std::vector<std::string> Document::errors() {
-  std::vector<std::string> all = state_->errors;
+std::vector<Mistake> Document::mistakes() {
+  std::vector<Mistake> all = state_->errors;
   find_unknown(state_->root, "", false, all);
+  return all;
+}
+
+std::vector<std::string> Document::errors() {
+  std::vector<std::string> all;
+  for (const Mistake& each : mistakes()) all.push_back(each.text());
   return all;
 }
 

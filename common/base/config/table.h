@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/config/mistake.h"
 #include "dunlin/result.h"
 
 namespace dunlin::config {
@@ -83,16 +84,16 @@ class Table {
   const std::string& outline() const;
 
   // Records an error about a key of this table; `what` describes it.
-  void add_error(std::string_view key, const std::string& what);
-  // Records `error` as a configuration error. Its text must begin with where(key) for the faulty
-  // key. Does nothing if that key already has an error.
-  void add_error(const Error& error);
+  void add_error(std::string_view key, const std::string& what,
+                 Mistake::Kind kind = Mistake::Kind::other);
+  // Records that a value is wrong whatever the other keys say. A gateway refuses such a setting
+  // even if it does not know the device's configuration.
+  void reject(std::string_view key, const std::string& what);
+  // Records an error unless the key has one already, and returns it for a reader that must give up.
+  Error give_up(std::string_view key, const std::string& what);
   // Calls `read`, which reads this table. Returns the errors that it records and the table's
   // unknown keys. Document::errors() then has none of these.
-  std::vector<std::string> errors_of(const std::function<void()>& read);
-  // Returns the position of a key: "agent.toml:12: [[input]] stream". For an override this is the
-  // name of its environment variable, for an absent key the position of its table.
-  std::string where(std::string_view key) const;
+  std::vector<Mistake> mistakes_of(const std::function<void()>& read);
 
  private:
   friend class Document;
@@ -100,6 +101,8 @@ class Table {
   // Returns the member named `key`, or null, and marks the key as known.
   Tree* ask(std::string_view key) const;
   void wrong(std::string_view key, std::string_view wanted, const Tree& found);
+  // Returns a mistake at a key. An absent key has the position of its table.
+  Mistake mistake_at(std::string_view key, const std::string& what, Mistake::Kind kind) const;
   // Returns a nested table. `member` is null if it is absent.
   Table open(std::string_view key, Tree* member, bool in_array) const;
 
@@ -129,7 +132,8 @@ class Document {
     std::map<std::string, std::string> settings = {};
   };
   // Errors: `not_found`, `io`, or `config` for a syntax error ("file:line:column: what").
-  static Result<Document> load(const Source& source);
+  // `syntax_error` then gets the parts of the latter.
+  static Result<Document> load(const Source& source, Mistake* syntax_error = nullptr);
   static Result<Document> parse(std::string_view toml, const std::string& name,
                                 const Environment& environment);
   // Reads the outline of another machine, and puts `settings` on top. All paths of the document
@@ -138,6 +142,8 @@ class Document {
                                        const std::map<std::string, std::string>& settings);
   Table& root() { return root_; }
   // Returns all errors so far, including unknown keys. Call it after asking for all keys.
+  std::vector<Mistake> mistakes();
+  // Returns the text of each.
   std::vector<std::string> errors();
 
   struct Value {

@@ -65,15 +65,18 @@ bool Tree::is_array_of_tables() const {
                      [](const Tree& item) { return item.kind == Kind::table; });
 }
 
-Result<Tree> parse_toml(std::string_view toml, const std::string& name) {
+Result<Tree> parse_toml(std::string_view toml, const std::string& name, Mistake* syntax_error) {
   try {
     const toml::table table = toml::parse(toml, name);
     return from_toml(table, name);
   } catch (const toml::parse_error& error) {
     const toml::source_position at = error.source().begin;
+    if (syntax_error != nullptr)
+      *syntax_error = {name, std::string(error.description()), Mistake::Kind::other, at.line};
     return {Errc::config, name + ":" + std::to_string(at.line) + ":" + std::to_string(at.column) +
                               ": " + std::string(error.description())};
   } catch (const std::exception& error) {
+    if (syntax_error != nullptr) *syntax_error = {name, error.what()};
     return {Errc::config, name + ": " + error.what()};
   }
 }

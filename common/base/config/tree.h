@@ -59,21 +59,22 @@ std::vector<std::string> split_commas(std::string_view text);
 // State that a document shares with its tables. The tables may outlive the document.
 struct State {
   Tree root;
-  std::vector<std::string> errors;
+  std::vector<Mistake> errors;
   std::string outline = {};
   bool foreign = false;  // the configuration is that of another machine
 };
 
 // Parses TOML. `name` is the file name for error messages. Returns `config` for a syntax error:
-// "file:line:column: what".
-Result<Tree> parse_toml(std::string_view toml, const std::string& name);
+// "file:line:column: what". `syntax_error` then gets its parts.
+Result<Tree> parse_toml(std::string_view toml, const std::string& name,
+                        Mistake* syntax_error = nullptr);
 
 // Merges a later file: tables merge key by key, arrays of tables append, other values are replaced.
 void merge(Tree& onto, Tree&& later);
 
 // Sets a.b for every DUNLIN_A__B=value. Sets the top-level a for DUNLIN_A=value if the program asks
 // for that key.
-void apply_overrides(Tree& root, const Environment& environment, std::vector<std::string>& errors);
+void apply_overrides(Tree& root, const Environment& environment, std::vector<Mistake>& errors);
 
 // Sets a.b for every setting "a.b". In [[input]], the second part of a key selects the table by its
 // `id`, `preset` or `type`. In [[track]] and [[stream]], it selects the table by its `name`.
@@ -89,7 +90,7 @@ void apply_overrides(Tree& root, const Environment& environment, std::vector<std
 // The setting "input.NAME" replaces, adds or removes a whole table (definition.h). A value that
 // equals the outline's, such as "***", keeps the value of the files.
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
-                    std::vector<std::string>& errors, bool reports_absent = false);
+                    std::vector<Mistake>& errors, bool reports_absent = false);
 
 // Splits the key of a setting into its parts, and joins them again.
 std::vector<std::string> split_key(std::string_view key);
@@ -109,6 +110,6 @@ std::string secrets_of(const Tree& tree, const std::string& key = "", bool is_fi
 std::string without_secrets(std::string_view message, std::string_view contents);
 
 // Replaces ${VAR} and ${VAR:-default} in all texts that come from a file; $${ is a literal ${.
-void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& errors);
+void substitute(Tree& tree, const Environment& environment, std::vector<Mistake>& errors);
 
 }  // namespace dunlin::config

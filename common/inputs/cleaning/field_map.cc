@@ -268,7 +268,7 @@ FieldMap FieldMap::from(config::Table& input) {
   for (config::Table& keys : input.tables("map")) map.read_rule(keys);
   config::Table units = input.table("units");
   for (const auto& [field, unit] : units.text_pairs()) {
-    if (!check_field_name(unit).ok()) units.add_error(field, "should be a unit, such as \"kWh\"");
+    if (!check_field_name(unit).ok()) units.reject(field, "should be a unit, such as \"kWh\"");
     map.units_[field] = unit;
   }
   if (map.empty() && !map.units_.empty())

@@ -70,7 +70,7 @@ std::optional<DecimalNumber> decimal_key(config::Table& keys, const char* key) {
   if (!keys.has(key)) return std::nullopt;
   const std::vector<std::string> texts = keys.scalars(key);
   const auto number = texts.size() == 1 ? parse_decimal(texts[0]) : std::nullopt;
-  if (!number) keys.add_error(key, "should be one number of at most 18 digits, such as 0.1");
+  if (!number) keys.reject(key, "should be one number of at most 18 digits, such as 0.1");
   return number;
 }
 
@@ -261,7 +261,7 @@ Steps::ValueSteps Steps::read_field(config::Table& keys, const ValueSteps& commo
     keys.add_error("unit", "should have at most 128 bytes of UTF-8");
   if (keys.has("type")) {
     const Result<void> known = parse_field_type(keys.text("type"), steps.type.emplace());
-    if (!known.ok()) keys.add_error("type", known.error().context);
+    if (!known.ok()) keys.reject("type", known.error().context);
     if (steps.type->type == FieldType::tag && !steps.unit.empty())
       keys.add_error("unit", "a tag has no unit");
     // The steps for all numbers must neither change an id nor miss a number such as "007".
@@ -284,7 +284,7 @@ void Steps::read_deadband(config::Table& input) {
   if (input.has("pause_max") && deadband_.empty())
     input.add_error("pause_max", "has no effect without a `deadband`");
   if (deadband_.pause_max < std::chrono::seconds(1) || deadband_.pause_max > kDeadbandPauseMax)
-    input.add_error("pause_max", "should be from 1s to 30m; after an hour, a series is silent");
+    input.reject("pause_max", "should be from 1s to 30m; after an hour, a series is silent");
 }
 
 Steps Steps::from(config::Table& input) {

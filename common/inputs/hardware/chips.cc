@@ -203,7 +203,7 @@ std::optional<WiredChip> WiredChip::from(const std::string& type, config::Table&
   out.address = static_cast<int>(table.integer("address", found->first_address, 0, 255));
   if (out.address < found->first_address || out.address > found->last_address ||
       (out.address - found->first_address) % found->address_step != 0) {
-    table.add_error("address", "should be " + addresses_of(*found));
+    table.reject("address", "should be " + addresses_of(*found));
     out.address = found->first_address;
   }
   if (const auto number = table.integer("bus", -1, 0, 999); number >= 0)
@@ -221,7 +221,7 @@ std::optional<WiredChip> WiredChip::from(const std::string& type, config::Table&
   if (found->full_scale != 0) {
     out.range_volts = table.real("range_volts", 4.096, 0, 1000);
     if (std::ranges::count(kRangesVolts, out.range_volts) == 0) {
-      table.add_error("range_volts", "should be 6.144, 4.096, 2.048, 1.024, 0.512 or 0.256");
+      table.reject("range_volts", "should be 6.144, 4.096, 2.048, 1.024, 0.512 or 0.256");
       out.range_volts = 4.096;
     }
   }
@@ -354,7 +354,7 @@ OneWire OneWire::from(config::Table& table) {
     if (const int pin = number_from<int>(text).value_or(0); usable_pins().contains(pin)) {
       out.pins.insert(pin);
     } else {
-      table.add_error("pin", "should be a GPIO number from 4 to 13 or from 16 to 27");
+      table.reject("pin", "should be a GPIO number from 4 to 13 or from 16 to 27");
     }
   }
   return out;

@@ -63,8 +63,7 @@ SerialPort SerialPort::from(config::Table& table) {
   port.remote = table.is_remote("port");
   if (!name.empty()) port.path = port.remote ? name : table.path("port");
   if (port.remote && !name.empty() && !is_serial_port_name(name))
-    table.add_error("port",
-                    "should be a serial port, such as /dev/serial/by-id/... or /dev/ttyUSB0");
+    table.reject("port", "should be a serial port, such as /dev/serial/by-id/... or /dev/ttyUSB0");
   port.baud = static_cast<int>(table.integer("baud", 9600, 300, 921600));
   if (speed_of(port.baud) == nullptr) {
     table.add_error("baud",
@@ -76,7 +75,7 @@ SerialPort SerialPort::from(config::Table& table) {
                      std::string_view("NEO").find(mode[1]) != std::string_view::npos &&
                      (mode[2] == '1' || mode[2] == '2');
   if (!right) {
-    table.add_error("mode", "should be such as \"8N1\": data bits, parity (N, E, O), stop bits");
+    table.reject("mode", "should be such as \"8N1\": data bits, parity (N, E, O), stop bits");
     return port;
   }
   port.data_bits = mode[0] - '0';

@@ -57,10 +57,12 @@ class UsedWires {
     };
     if (std::ranges::any_of(chips_, same))
       table.add_error(chip.chip_select ? "chip_select" : "address",
-                      "another [[input]] has the same one, and each chip needs its own");
+                      "another [[input]] has the same one, and each chip needs its own",
+                      config::Mistake::Kind::conflict);
     if (chip.chip_select && spi_pin_taken_)
       table.add_error("chip_select",
-                      "SPI needs GPIO 7 to 11, but another [[input]] has one of them as its pin");
+                      "SPI needs GPIO 7 to 11, but another [[input]] has one of them as its pin",
+                      config::Mistake::Kind::conflict);
     has_spi_ = has_spi_ || chip.chip_select.has_value();
     chips_.push_back(chip);
   }
@@ -69,7 +71,9 @@ class UsedWires {
     for (const std::string& pin : table.scalars("pin")) {
       if (const int number = number_from<int>(pin).value_or(0); number < 7 || number > 11) continue;
       spi_pin_taken_ = true;
-      if (has_spi_) table.add_error("pin", "another [[input]] needs GPIO 7 to 11 for SPI");
+      if (has_spi_)
+        table.add_error("pin", "another [[input]] needs GPIO 7 to 11 for SPI",
+                        config::Mistake::Kind::conflict);
     }
   }
 
@@ -79,13 +83,9 @@ class UsedWires {
 };
 
 Result<std::unique_ptr<Input>> make_wired_input(config::Table& table, UsedWires& wires) {
-  const std::string where = table.where("type");
-  if (!table.has("type")) {
-    table.add_error("type", "missing");
-    return Error{Errc::config, where + ": missing"};
-  }
+  if (!table.has("type")) return table.give_up("type", "missing");
   const std::string type = table.choice("type", "", input_types());
-  if (type.empty()) return Error{Errc::config, where + ": unknown type of input"};
+  if (type.empty()) return table.give_up("type", "unknown type of input");
   Steps steps = Steps::from(table);
   Tags tags = fixed_tags_key(table);
   if (const std::optional<WiredChip> wired = WiredChip::from(type, table)) {
@@ -223,14 +223,13 @@ class InputReader {
       all_.push_back({type, id, *std::move(input), std::move(contents), sleep_max,
                       interval.ok() ? *interval : Duration(),
                       stream == nullptr ? type : stream->text});
-    if (!input.ok()) table.add_error(input.error());
   }
 
   // Turns the errors of the table into an input that fails.
   void read_isolated(config::Table& table) {
     const std::string name = config::name_of_table("input", *table.tree());
     const std::size_t before = all_.size(), earlier = earlier_.size();
-    const std::vector<std::string> errors = table.errors_of([&] { read(table); });
+    const std::vector<config::Mistake> errors = table.mistakes_of([&] { read(table); });
     if (errors.empty()) return;
     const std::string id = is_input_name(name) ? name : "input";
     const std::string type = all_.size() > before ? all_.back().type : "input";

@@ -12,17 +12,18 @@
 
 namespace dunlin::inputs {
 
+using config::Mistake;
+
 namespace {
 
 // Reads the sections that settings can change, as an agent does. The errors include those of the
 // other sections, of hidden values and of missing files.
-std::vector<std::string> parser_errors(const std::string& outline,
-                                       const fleet::Settings& settings) {
+std::vector<Mistake> parser_errors(const std::string& outline, const fleet::Settings& settings) {
   Result<config::Document> document = config::Document::from_outline(outline, settings);
   if (!document.ok()) return {};
   (void)read_inputs(document->root());
   (void)daemon::read_node_config(document->root(), Role::agent);
-  return document->errors();
+  return document->mistakes();
 }
 
 // Returns the configurations that together make the parser ask for every key of these inputs.
@@ -61,20 +62,20 @@ Result<std::vector<std::string>> possible_types(const std::string& id, const Kno
   return types;
 }
 
-// Returns the error that one setting has whatever the other keys say, or "".
-std::string error_in_sample(const std::string& toml, const std::string& key,
-                            const std::string& value) {
-  const std::string origin = "setting " + key + ": ";
+// Returns the mistake that one setting is whatever the other keys say.
+std::optional<Mistake> mistake_in_sample(const std::string& toml, const std::string& key,
+                                         const std::string& value) {
   Result<config::Document> sample = config::Document::parse(toml, "sample", {});
-  for (const std::string& error : parser_errors(sample->root().outline(), {{key, value}})) {
-    if (error.ends_with("register: unknown key")) return "[[input]] register: unknown key";
-    if (error.find(": use either ") != error.npos) return "unknown key";  // the wrong sample
-    if (!error.starts_with(origin)) continue;
-    for (const char* const kind : {": unknown ", ": should be ", ": names a file", "no such key"}) {
-      if (error.find(kind) != error.npos) return error.substr(origin.size());
-    }
+  for (const Mistake& each : parser_errors(sample->root().outline(), {{key, value}})) {
+    // The sample has a key that rules this one out, so it is the wrong sample.
+    if (each.kind == Mistake::Kind::excluded)
+      return Mistake{"", "unknown key", Mistake::Kind::unknown_key};
+    const bool is_unknown =
+        each.kind == Mistake::Kind::unknown_key || each.kind == Mistake::Kind::misspelt_key;
+    if (is_unknown && each.key == "register") return each;
+    if (each.setting() == key && (is_unknown || each.kind == Mistake::Kind::invalid)) return each;
   }
-  return "";
+  return std::nullopt;
 }
 
 // Returns "" if some configuration accepts the setting `key`, or else the most helpful error.
@@ -88,18 +89,17 @@ std::string error_everywhere(const std::string& key, const KnownDevice& device,
   }
   if (path.size() > 2 && (path[0] == "input" || path[0] == "track")) path[1] = "samples";
   if (path.size() > 4 && path[2] == "register") path[3] = "a";
-  const auto rank = [](const std::string& error) {
-    if (error.empty()) return 0;
-    if (error.find("unknown key") == error.npos) return 3;
-    return error.ends_with('?') ? 2 : 1;
+  const auto rank = [](const Mistake& mistake) {
+    if (mistake.kind == Mistake::Kind::unknown_key) return 1;
+    return mistake.kind == Mistake::Kind::misspelt_key ? 2 : 3;
   };
-  std::string best;
+  std::optional<Mistake> best;
   for (const std::string& sample : samples) {
-    const std::string error = error_in_sample(sample, config::join_key(path), settings.at(key));
-    if (error.empty()) return "";
-    if (rank(error) > rank(best)) best = error;
+    const auto mistake = mistake_in_sample(sample, config::join_key(path), settings.at(key));
+    if (!mistake) return "";
+    if (!best || rank(*mistake) > rank(*best)) best = mistake;
   }
-  return best;
+  return best ? best->detail() : "";
 }
 
 // Returns for how long a device is unreachable between two sends. With a budget it sends no
@@ -117,19 +117,13 @@ Duration unreachable_time(const KnownDevice& device, const fleet::Settings& sett
 
 }  // namespace
 
-KeyError key_error(const std::string& error) {
-  // An error reads "PLACE: [SECTION] KEY: MESSAGE", and a definition's place is "setting PATH".
-  const std::size_t section = error.find(": ["), key = error.find("] ", section);
-  const std::size_t message = error.find(": ", key);
-  if (message == error.npos) return {"", error};
-  std::vector<std::string> path;
-  if (error.starts_with("setting input.")) {
-    path = config::split_key(error.substr(0, section));
-    path.erase(path.begin(), path.begin() + 2);
-  }
-  const std::string name = error.substr(key + 2, message - key - 2);
-  if (path.empty() || path.back() != name) path.push_back(name);
-  return {config::join_key(path), error.substr(message + 2)};
+KeyError key_error(const Mistake& mistake) {
+  if (mistake.section.empty()) return {"", mistake.text()};
+  // The values of a definition have the keys of settings as their source, such as input.ID.url.
+  std::vector<std::string> path = config::split_key(mistake.setting());
+  path.erase(path.begin(), path.size() > 2 && path[0] == "input" ? path.begin() + 2 : path.end());
+  if (path.empty() || path.back() != mistake.key) path.push_back(mistake.key);
+  return {config::join_key(path), mistake.what};
 }
 
 fleet::Settings with_changes(fleet::Settings settings, const fleet::PlanWriter::Changes& changes) {
@@ -145,9 +139,9 @@ fleet::Settings with_changes(fleet::Settings settings, const fleet::PlanWriter::
   return settings;
 }
 
-std::vector<std::string> added_errors(const KnownDevice& device,
-                                      const fleet::PlanWriter::Changes& changes) {
-  std::vector<std::string> errors =
+std::vector<Mistake> added_errors(const KnownDevice& device,
+                                  const fleet::PlanWriter::Changes& changes) {
+  std::vector<Mistake> errors =
       parser_errors(device.outline, with_changes(device.settings, changes));
   if (errors.empty()) return errors;
   // Errors of the old definition still count if the new one has them, too.
@@ -155,8 +149,7 @@ std::vector<std::string> added_errors(const KnownDevice& device,
   for (const auto& [key, value] : changes) {
     if (config::defined_input(key)) removals[key] = std::nullopt;
   }
-  for (const std::string& old :
-       parser_errors(device.outline, with_changes(device.settings, removals)))
+  for (const Mistake& old : parser_errors(device.outline, with_changes(device.settings, removals)))
     std::erase(errors, old);
   return errors;
 }
@@ -191,22 +184,24 @@ Result<void> check_reachable(const KnownDevice& device, const fleet::PlanWriter:
                kNeedsConfirmation};
 }
 
-std::optional<std::string> error_of_settings(const KnownDevice& device,
-                                             const fleet::PlanWriter::Changes& changes) {
+std::optional<SettingsError> error_of_settings(const KnownDevice& device,
+                                               const fleet::PlanWriter::Changes& changes) {
   const fleet::Settings after = with_changes(device.settings, changes);
   for (const auto& [key, value] : changes) {
     if (!value) continue;
     const std::vector<std::string> path = config::split_key(key);
     const bool is_defined = path.size() > 1 && after.contains(path[0] + "." + path[1]);
     if (!device.outline.empty() || (is_defined && path[0] == "input")) {
-      std::string all;
-      for (const std::string& error : added_errors(device, changes))
-        all += (all.empty() ? "" : "; ") + error;
-      return all.empty() ? std::nullopt : std::optional(all);
+      const std::vector<Mistake> errors = added_errors(device, changes);
+      if (errors.empty()) return std::nullopt;
+      SettingsError all{"", key_error(errors.front()).key};
+      for (const Mistake& each : errors) all.text += (all.text.empty() ? "" : "; ") + each.text();
+      return all;
     }
     if (fleet::input_of_password(key)) continue;
     const std::string error = error_everywhere(key, device, after);
-    if (!error.empty()) return "setting " + key + ": " + error;
+    if (!error.empty())
+      return SettingsError{Mistake{std::string(config::kSettingSource) + key, error}.text()};
   }
   return std::nullopt;
 }

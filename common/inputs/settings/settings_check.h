@@ -17,8 +17,7 @@ struct KeyError {
   std::string message;
   std::string text() const { return key.empty() ? message : key + ": " + message; }
 };
-// Takes apart an error of config::Document::errors().
-KeyError key_error(const std::string& error);
+KeyError key_error(const config::Mistake& mistake);
 
 // What another machine knows of a device's configuration.
 struct KnownDevice {
@@ -29,15 +28,19 @@ struct KnownDevice {
   auto operator<=>(const KnownDevice&) const = default;
 };
 
+struct SettingsError {
+  std::string text;
+  std::string first_key = {};  // KeyError::key of the first mistake, if that is known
+};
 // Runs the agent's parser, and returns why the device would refuse `changes`. Without an outline,
 // it finds only the keys and values that are wrong in every configuration. Removals alone always
 // pass, so that a wrong setting can be taken back. Opens none of the files that the outline names.
-std::optional<std::string> error_of_settings(const KnownDevice& device,
-                                             const fleet::PlanWriter::Changes& changes);
+std::optional<SettingsError> error_of_settings(const KnownDevice& device,
+                                               const fleet::PlanWriter::Changes& changes);
 
 // Returns the errors of the parser that only `changes` cause.
-std::vector<std::string> added_errors(const KnownDevice& device,
-                                      const fleet::PlanWriter::Changes& changes);
+std::vector<config::Mistake> added_errors(const KnownDevice& device,
+                                          const fleet::PlanWriter::Changes& changes);
 // Returns the settings after these changes. A definition keeps only the password of its input.
 fleet::Settings with_changes(fleet::Settings settings, const fleet::PlanWriter::Changes& changes);
 

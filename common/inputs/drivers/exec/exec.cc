@@ -206,16 +206,16 @@ Result<std::unique_ptr<Input>> make_exec_input(config::Table& table) {
   std::vector<std::string> command = table.texts("command");
   const bool nothing = command.empty() || command.front().empty();
   if (nothing)
-    table.add_error("command",
-                    "should be a program and its arguments, such as [\"/usr/bin/x\", \"-y\"]");
+    table.reject("command",
+                 "should be a program and its arguments, such as [\"/usr/bin/x\", \"-y\"]");
   std::optional<std::chrono::microseconds> interval, timeout;
   if (table.has("interval")) interval = interval_key(table, 30s);
   if (interval || table.has("timeout")) timeout = table.duration("timeout", 10s);
   if (timeout && (*timeout < 10ms || *timeout > 24h)) {
-    table.add_error("timeout", "should be within 10ms to 1d");
+    table.reject("timeout", "should be within 10ms to 1d");
   }
   InputFormat format = InputFormat::from(table, format_key(table), "exec");
-  if (nothing) return Error{Errc::config, table.where("command") + ": missing"};
+  if (nothing) return table.give_up("command", "missing");
   return std::unique_ptr<Input>(std::make_unique<ExecInput>(
       ExecInput::Options{std::move(command), interval, timeout, std::move(format)}));
 }

@@ -628,7 +628,7 @@ Result<std::unique_ptr<Input>> make_file_input(config::Table& table, const std::
   options.interval = interval_key(table, std::chrono::seconds(1));
   if (options.follow && table.has("interval"))
     table.add_error("interval", "has no effect with follow; a row gets the time of its arrival");
-  if (options.file.empty()) return Error{Errc::config, table.where("file") + ": missing"};
+  if (options.file.empty()) return table.give_up("file", "missing");
   return std::unique_ptr<Input>(std::make_unique<FileInput>(std::move(options)));
 }
 

@@ -120,7 +120,7 @@ Result<std::unique_ptr<Input>> make_gpio_input(config::Table& table) {
   if (bias == "pull_down") line.bias = GpioLine::Bias::pull_down;
   if (bias == "disabled") line.bias = GpioLine::Bias::disabled;
   const std::chrono::microseconds debounce = table.duration("debounce", 0us);
-  if (debounce > 10s) table.add_error("debounce", "should be at most 10s");
+  if (debounce > 10s) table.reject("debounce", "should be at most 10s");
   line.debounce_us = static_cast<std::uint32_t>(debounce.count());
 
   GpioOptions options;
@@ -132,13 +132,13 @@ Result<std::unique_ptr<Input>> make_gpio_input(config::Table& table) {
     if (const Result<void> right = check_field_name(field); !right.ok()) {
       lines.add_error(field, right.error().context);
     }
-    if (name.empty()) lines.add_error(field, "should be the number or name of a line");
+    if (name.empty()) lines.reject(field, "should be the number or name of a line");
     line.line = name;
     options.lines.emplace_back(field, line);
   }
   if (options.lines.empty()) {
     table.add_error("lines", "name at least one line, such as rain = \"17\" in [input.lines]");
-    return Error{Errc::config, table.where("lines") + ": none"};
+    return table.give_up("lines", "none");
   }
   if (options.lines.size() > 64) table.add_error("lines", "has more than 64 lines");
   auto input = std::make_unique<GpioInput>(std::move(options), request_gpio_line);

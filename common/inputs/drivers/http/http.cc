@@ -87,7 +87,7 @@ Result<std::unique_ptr<Input>> make_http_input(config::Table& table) {
   http::SensorPort port{table.required_text("listen"), table.text("path"), {}};
   const HostPort address = HostPort::parse(port.listen).value_or(HostPort());
   if (!port.listen.empty() && (address.host.empty() || address.port.value_or(0) == 0))
-    table.add_error("listen", "should be an address and port such as \"0.0.0.0:7390\"");
+    table.reject("listen", "should be an address and port such as \"0.0.0.0:7390\"");
   if (!port.path.empty() &&
       (port.path[0] != '/' || port.path.find_first_of("?&= ") != port.path.npos))
     table.add_error("path", "should begin with a slash, and have no query");

@@ -179,14 +179,13 @@ PolledUrl read_polled_url(config::Table& table) {
   if (url.ok() && url->target.size() <= 1)
     url = PolledUrl::parse((url->tls ? "https://" : "http://") + url->host + "/" +
                            path.substr(path.empty() ? 0 : 1));
-  if (!url.ok() && !text.empty())
-    table.add_error({Errc::config, table.where("url") + ": " + url.error().context});
+  if (!url.ok() && !text.empty()) table.reject("url", url.error().context);
   PolledUrl out = url.ok() ? *url : PolledUrl();
   out.fingerprint = lower(table.text("fingerprint"));
   std::erase(out.fingerprint, ':');
   if (out.fingerprint.empty()) return out;
   if (out.fingerprint.size() != 64 || !from_hex(out.fingerprint).ok()) {
-    table.add_error("fingerprint", "should be a SHA-256 digest of 64 hexadecimal digits");
+    table.reject("fingerprint", "should be a SHA-256 digest of 64 hexadecimal digits");
   } else if (url.ok() && !out.tls) {
     table.add_error("fingerprint", "has no effect with http://; use https://");
   }
@@ -204,7 +203,8 @@ void read_poller_login(config::Table& table, HttpPoller::Options& options) {
   if (file.empty()) return;
   options.password_file = security::find_private_file(file);
   if (table.has("password")) {
-    table.add_error("password_file", "use either `password` or `password_file`, not both");
+    table.add_error("password_file", "use either `password` or `password_file`, not both",
+                    config::Mistake::Kind::excluded);
   } else if (!std::ifstream(options.password_file).good()) {
     table.add_error("password_file", "cannot be read");
   }
@@ -220,7 +220,7 @@ Result<std::unique_ptr<Input>> make_http_poller_input(config::Table& table) {
   options.interval = interval_key(table, 10s);
   options.timeout = table.duration("timeout", 5s);
   if (options.timeout < 10ms || options.timeout > 60s)
-    table.add_error("timeout", "should be within 10ms to 60s");
+    table.reject("timeout", "should be within 10ms to 60s");
   const std::string sensor = preset_sensor(table, options.url.server.host);
   options.format = InputFormat::from(table, format_key(table), "http_poller",
                                      DataFormat::Source::messages, sensor);

@@ -40,8 +40,8 @@ void read_modbus_url(config::Table& table, ModbusLink::Options& link) {
   HostPort at =
       HostPort::parse_url(url, link.rtu ? "rtuovertcp://" : "tcp://").value_or(HostPort());
   if (at.host.empty() || at.port == 0)
-    table.add_error("url",
-                    R"(should be such as "tcp://192.168.1.20:502" or "rtuovertcp://HOST:PORT")");
+    table.reject("url",
+                 R"(should be such as "tcp://192.168.1.20:502" or "rtuovertcp://HOST:PORT")");
   at.port = at.port.value_or(kPort);
   link.server = at;
 }
@@ -269,7 +269,7 @@ void read_slaves(config::Table& table, ModbusInput::Options& options) {
   for (const auto& [key, name] : slaves.text_pairs()) {
     const std::int64_t address = parse_integer(key).value_or(0);
     if ((address < 1 || address > 247) || !addresses.insert(address).second) {
-      slaves.add_error(key, "should be the address of another slave, from 1 to 247");
+      slaves.reject(key, "should be the address of another slave, from 1 to 247");
       continue;
     }
     if (name.empty() || std::ranges::count(options.slave_names, name) > 0)
@@ -289,7 +289,9 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
   ModbusLink::Options& link = options.link;
   if (table.has("url")) {
     read_modbus_url(table, link);
-    if (table.has("port")) table.add_error("port", "use either `url` or `port`, not both");
+    if (table.has("port"))
+      table.add_error("port", "use either `url` or `port`, not both",
+                      config::Mistake::Kind::excluded);
   } else {
     link.serial = SerialPort::from(table);
   }
@@ -297,9 +299,9 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
   options.interval = interval_key(table, 10s);
   link.timeout = table.duration("timeout", 500ms);
   if (link.timeout < 10ms || link.timeout > 10s)
-    table.add_error("timeout", "should be within 10ms to 10s");
+    table.reject("timeout", "should be within 10ms to 10s");
   link.delay = table.duration("delay", 0s);
-  if (link.delay > 10s) table.add_error("delay", "should be at most 10s");
+  if (link.delay > 10s) table.reject("delay", "should be at most 10s");
   const int slave = ModbusRegister::slave_key(table, 1, !link.rtu);
   std::vector<config::Table> registers = table.tables("register");
   std::set<std::string> fields;
@@ -318,12 +320,12 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
     refuse_slave(each);
     // Without this check, the parser would suggest `slave`.
     if (each.has("scale"))
-      each.add_error("scale", "should be a cleaning step of the input: clean.FIELD.scale");
+      each.reject("scale", "should be a cleaning step of the input: clean.FIELD.scale");
     options.registers.push_back(std::move(reg));
   }
   if (options.registers.empty() || options.registers.size() > kFieldsMax) {
     table.add_error("register", "the input needs 1 to 256 tables [[input.register]]");
-    return Error{Errc::config, table.where("register") + ": none"};
+    return table.give_up("register", "none");
   }
   read_slaves(table, options);
   auto input = std::make_unique<ModbusInput>(std::move(options));

@@ -60,7 +60,7 @@ bool can_be(FieldType natural, FieldType wanted) {
 int ModbusRegister::slave_key(config::Table& table, int fallback, bool tcp) {
   const int slave = static_cast<int>(table.integer("slave", fallback, 0, 255));
   if (slave == 0 || slave == 255 ? tcp : slave <= 247) return slave;
-  table.add_error("slave", "should be within 1 to 247, or 0 or 255 for Modbus TCP");
+  table.reject("slave", "should be within 1 to 247, or 0 or 255 for Modbus TCP");
   return fallback;
 }
 
@@ -91,7 +91,7 @@ ModbusRegister ModbusRegister::from(config::Table& table, int slave_default, boo
   if (field.empty()) return out;
   const Result<FieldSpec> spec = parse_field_spec(field);
   if (!spec.ok()) {
-    table.add_error("field", spec.error().context);
+    table.reject("field", spec.error().context);
     return out;
   }
   out.field = spec->field;

@@ -88,7 +88,7 @@ Result<std::unique_ptr<Input>> make_model_input(config::Table& table) {
   options.speed = table.real("speed", 1, 0, 1e6);
   options.greenhouse.period_us = table.duration("period", std::chrono::seconds(1)).count();
   if (options.greenhouse.period_us < 10'000 || options.greenhouse.period_us > 86'400'000'000) {
-    table.add_error("period", "should be within 10ms to 1d");
+    table.reject("period", "should be within 10ms to 1d");
     options.greenhouse.period_us = 1'000'000;
   }
   const auto start =

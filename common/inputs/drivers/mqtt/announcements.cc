@@ -114,7 +114,7 @@ Announcements Announcements::from(config::Table& input, std::vector<std::string>
     if (filter.starts_with("{0}/")) filter.replace(0, 3, base_topic(input.texts("topics")));
   }
   if (out.filters_.empty() || !std::ranges::all_of(out.filters_, daemon::is_subscription))
-    keys.add_error("topics", "should be a list of topic filters");
+    keys.reject("topics", "should be a list of topic filters");
   out.field_member_ = keys.text("field");
   out.address_member_ = keys.text("address");
   if (out.has_addresses()) out.naming_members_.push_back(out.address_member_);

@@ -967,8 +967,8 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
     table.add_error("stream", stream.error().context);
   }
   if (options.transport.url.empty() || options.topics.empty() || !stream.ok()) {
-    return Error{Errc::config, table.where(table.is_default("type") ? "url" : "type") +
-                                   ": the mqtt input needs a valid url, topics and stream"};
+    return table.give_up(table.is_default("type") ? "url" : "type",
+                         "the mqtt input needs a valid url, topics and stream");
   }
   return std::unique_ptr<Input>(std::make_unique<MqttInput>(std::move(options)));
 }

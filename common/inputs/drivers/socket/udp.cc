@@ -171,15 +171,15 @@ Result<std::unique_ptr<Input>> make_udp_input(config::Table& table, InputFormat 
   options.url = table.required_text("listen");
   const std::optional<Address> listen = parse_address(options.url);
   if (!listen && !options.url.empty()) {
-    table.add_error("listen", "should be an address and port such as \"udp://127.0.0.1:8094\"");
+    table.reject("listen", "should be an address and port such as \"udp://127.0.0.1:8094\"");
   }
   constexpr std::uint64_t kBufferMin = 4 << 10, kBufferMax = 64 << 20;
   const std::uint64_t bytes = table.size("buffer_bytes", 1 << 20);
   if (bytes < kBufferMin || bytes > kBufferMax) {
-    table.add_error("buffer_bytes", "should be within 4KiB to 64MiB");
+    table.reject("buffer_bytes", "should be within 4KiB to 64MiB");
   }
   options.format = std::move(format);
-  if (!listen) return Error{Errc::config, table.where("listen") + ": no address"};
+  if (!listen) return table.give_up("listen", "no address");
   options.listen = *listen;
   options.buffer_bytes = static_cast<int>(std::clamp(bytes, kBufferMin, kBufferMax));
   return std::unique_ptr<Input>(std::make_unique<UdpInput>(std::move(options)));

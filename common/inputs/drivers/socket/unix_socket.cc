@@ -152,10 +152,10 @@ class UnixSocketInput final : public Input {
 Result<std::unique_ptr<Input>> make_unix_socket_input(config::Table& table, InputFormat format) {
   UnixSocketInput::Options options;
   if (!table.required_text("socket").empty()) options.path = table.path("socket");
-  if (options.path.empty()) return Error{Errc::config, table.where("socket") + ": missing"};
+  if (options.path.empty()) return table.give_up("socket", "missing");
   if (options.path.size() >= sizeof(sockaddr_un::sun_path)) {
     table.add_error("socket", "the path is longer than 107 bytes");
-    return Error{Errc::config, table.where("socket") + ": too long"};
+    return table.give_up("socket", "too long");
   }
   options.clients_max = static_cast<std::size_t>(table.integer("clients", 64, 1, 1000));
   options.format = std::move(format);

@@ -81,8 +81,7 @@ SensorNames thermometer_names_key(config::Table& table) {
   SensorNames names = names_key(table);
   for (const auto& [id, name] : names)
     if (!is_thermometer(id))
-      table.table("names").add_error(id,
-                                     "should be the id of a thermometer, such as 28-0000075c0a1f");
+      table.table("names").reject(id, "should be the id of a thermometer, such as 28-0000075c0a1f");
   return names;
 }
 

@@ -76,12 +76,13 @@ class CardAtBoot : public ::testing::Test {
   void start() {
     std::filesystem::create_directories(run_.file("conf.d"));
     const std::string file = run_.write("agent.toml", "[node]\ndata_dir = 'data'\n");
-    ASSERT_TRUE(read_card(folders_, [&]() -> std::vector<std::string> {
-                  auto document = config::Document::load({file, {}});
-                  if (!document.ok()) return {document.error().context};
+    ASSERT_TRUE(read_card(folders_, [&]() -> std::vector<config::Mistake> {
+                  config::Mistake syntax_error;
+                  auto document = config::Document::load({file, {}}, &syntax_error);
+                  if (!document.ok()) return {syntax_error};
                   (void)agent::read_agent_config(document->root());
                   (void)daemon::read_node_config(document->root(), Role::agent);
-                  return document->errors();
+                  return document->mistakes();
                 }).ok());
   }
   void start_with(const std::string& text) {

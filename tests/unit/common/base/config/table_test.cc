@@ -266,15 +266,14 @@ TEST(Document, TablesMayOutliveTheirDocument) {
     tables.push_back(document.root().table("a"));
   }
   EXPECT_EQ(tables[0].text("b"), "c");
-  EXPECT_EQ(tables[0].where("b"), "agent.toml:2: [a] b");
+  EXPECT_EQ(tables[0].give_up("b", "wrong").context, "agent.toml:2: [a] b: wrong");
 }
 
 TEST(Table, ErrorsThatNameAPositionAreListedOnce) {
   Document document = parse("[[input]]\ntype = \"exec\"\n");
   Table input = document.root().tables("input").front();
   (void)input.text("type", "");
-  for (int i = 0; i < 2; ++i)
-    input.add_error(Error{Errc::config, input.where("command") + ": missing"});
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(input.give_up("command", "missing").code, Errc::config);
   EXPECT_EQ(document.errors(),
             std::vector<std::string>{"agent.toml:1: [[input]] command: missing"});
 }

@@ -32,7 +32,8 @@ register = [{field = "power:int64:W", address = 1}]
 
 std::string refusal_by(const KnownDevice& device, const std::string& lines) {
   const fleet::Settings settings = fleet::settings_from(lines);
-  return error_of_settings(device, {settings.begin(), settings.end()}).value_or("");
+  const auto error = error_of_settings(device, {settings.begin(), settings.end()});
+  return error ? error->text : "";
 }
 
 TEST(SettingsCheck, TheDevicesOwnPasswordDoesNotFollowTheAddress) {
@@ -122,6 +123,13 @@ TEST(SettingsCheck, FindsTheTyposThatADeviceIgnoresOrWouldStoreWrongly) {
   for (const char* const merging : {"['z/#']", "['z/+']", "['z/a', 'z/b']"})
     EXPECT_THAT(with_topics(merging), testing::HasSubstr("{sensor#}")) << merging;
   for (const char* const apart : {"['z/{sensor#}']", "['z/a']"}) EXPECT_EQ(with_topics(apart), "");
+}
+
+TEST(SettingsCheck, NamesTheKeyOfAnErrorWhateverItsNameContains) {
+  const auto errors = added_errors({}, {{"input.a", "{type = 'host', 'b] c: d' = 1}"}});
+  ASSERT_EQ(errors.size(), 1U);
+  EXPECT_EQ(key_error(errors[0]).key, "\"b] c: d\"");
+  EXPECT_EQ(key_error(errors[0]).message, "unknown key");
 }
 
 TEST(SettingsCheck, APresetAddsAndNamesAnInput) {
