@@ -352,7 +352,8 @@ void Node::report_problems() {
     std::vector<replication::Vector::Problem> own;
     for (const Problem& problem : all) {
       if (problem.node || own.size() == replication::kVectorProblemsMax) continue;
-      own.push_back({problem.code, fitted_utf8(problem.cause, replication::kProblemCauseBytesMax),
+      const std::string& said = problem.data.empty() ? problem.cause : problem.data;
+      own.push_back({problem.code, fitted_utf8(said, replication::kProblemCauseBytesMax),
                      problem.severity != Problem::Severity::notice});
     }
     if (std::exchange(reported_problems_, own) != own) replica_.set_problems(now, std::move(own));

@@ -6,6 +6,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/replication/peers/micro_peer.h"
+#include "common/fleet/silent_sensors.h"
 
 namespace dunlin::api {
 
@@ -167,8 +168,11 @@ Problem reported_problem(const NodeStatus& node, const replication::Vector::Prob
       "input_failing",   "readings_refused", "sensor_silent",     "no_effect", "times_uncertain",
       "too_many_series", "budget_low",       "sending_summaries", "former_key"};
   if (const auto known = micro_problem(said.code); known && is_micro(node)) return *known;
+  const auto silent =
+      said.code == fleet::kSensorSilent ? fleet::SilentSensors::decode(said.cause) : std::nullopt;
   const std::string cause =
-      "The device reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax);
+      "The device reports: " + foreign_text(silent ? silent->notice().cause : said.cause,
+                                            replication::kProblemCauseBytesMax);
   if (said.code == "device_copied" && !node.certified_class)
     return make_notice(
         "device_copied", cause,

@@ -7,6 +7,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/base/time/wall_clock.h"
+#include "common/fleet/silent_sensors.h"
 #include "common/query/query.h"
 #include "common/series/metadata.h"
 
@@ -14,34 +15,16 @@ namespace dunlin::api {
 
 namespace {
 
-constexpr std::string_view kSilentCode = "sensor_silent";
-constexpr std::size_t kSilentTagsBytes = 160;  // as inputs::SilentSeries shows them
-
-// Takes the retired sensors out of a notice of inputs::SilentSeries, which agents send as a text.
-// Returns false if no sensor is left.
-bool keeps_silent_sensors(std::string& cause, const series::Metadata& metadata,
-                          const std::string& device) {
-  const std::size_t list = cause.find(": ");
-  std::size_t count = std::strtoul(cause.c_str(), nullptr, 10);
-  if (list == cause.npos || count == 0) return true;
-  const std::size_t before = count;
-  std::string names = ", " + cause.substr(list + 2, cause.size() - list - 3);
-  for (const auto& [key, row] : metadata.rows()) {
-    if (!key.field.empty() || !row.states || !metadata.sensor(key.stream, device, key.tags).retired)
-      continue;
-    const std::string name = ", " + foreign_text(key.stream) + " with " +
-                             foreign_text(tags_text(key.tags), kSilentTagsBytes);
-    if (const std::size_t at = names.find(name); at != names.npos) {
-      names.erase(at, name.size());
-      if (--count == 0) return false;
-    }
-  }
-  if (count < before) {
-    cause = std::to_string(count) + (count == 1 ? " series has" : " series have") +
-            " had no reading for more than an hour" +
-            (names.starts_with(", ") ? ": " + names.substr(2) : "") + ".";
-  }
-  return true;
+// Takes the retired sensors out of a notice's data. Returns nothing if it has other data, or none.
+std::optional<fleet::SilentSensors> without_retired(std::string_view data,
+                                                    const series::Metadata& metadata,
+                                                    const std::string& device) {
+  std::optional<fleet::SilentSensors> silent = fleet::SilentSensors::decode(data);
+  if (!silent) return silent;
+  silent->count -= std::erase_if(silent->named, [&](const fleet::SilentSensors::Series& each) {
+    return metadata.sensor(each.stream, device, each.tags).retired;
+  });
+  return silent;
 }
 
 // Returns whether all sensors that a device has had in a stream are retired.
@@ -74,15 +57,24 @@ void drop_retired_silences(node::NodeReport& report, const std::string& database
     return *read;
   };
   for (replication::NodeStatus& node : report.nodes) {
-    const auto shorten = [&](auto& problems) {
-      for (auto each = problems.begin(); each != problems.end();) {
-        const bool ends =
-            each->code == kSilentCode && !keeps_silent_sensors(each->cause, metadata(), node.name);
-        each = ends ? problems.erase(each) : std::next(each);
+    for (auto each = node.inputs.problems.begin(); each != node.inputs.problems.end();) {
+      const auto left = each->code == fleet::kSensorSilent
+                            ? without_retired(each->cause, metadata(), node.name)
+                            : std::nullopt;
+      if (left) each->cause = left->encode();
+      each = left && left->count == 0 ? node.inputs.problems.erase(each) : std::next(each);
+    }
+    for (auto each = report.problems.begin();
+         node.node == report.self && each != report.problems.end();) {
+      const auto left = each->code == fleet::kSensorSilent
+                            ? without_retired(each->data, metadata(), node.name)
+                            : std::nullopt;
+      if (left) {
+        each->cause = left->notice().cause;
+        each->data = left->encode();
       }
-    };
-    shorten(node.inputs.problems);
-    if (node.node == report.self) shorten(report.problems);
+      each = left && left->count == 0 ? report.problems.erase(each) : std::next(each);
+    }
     std::erase_if(node.inputs.silent, [&](const auto& each) {
       return each.second > kSilentSecondsMax &&
              is_retired_stream(database, metadata(), node, each.first);

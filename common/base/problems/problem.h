@@ -30,6 +30,9 @@ struct Problem {
   // Tells the problems of one node and code apart, such as "sink lake". It stays the same while the
   // cause changes its words.
   std::string subject = {};
+  // The facts of `cause` for programs, in at most 300 bytes; usually empty. An agent reports them
+  // in place of the cause.
+  std::string data = {};
   bool operator==(const Problem&) const = default;
 };
 

@@ -5,6 +5,7 @@
 
 #include "common/base/problems/problem_table.h"
 #include "common/base/random.h"
+#include "common/fleet/silent_sensors.h"
 #include "common/rules/alert_state.h"
 
 namespace dunlin::inputs {
@@ -12,8 +13,7 @@ namespace dunlin::inputs {
 namespace {
 
 constexpr std::size_t kSilenceBytesMax = 2 << 20;
-// Gateways get the first 300 bytes of a problem, so it names only a few series.
-constexpr std::size_t kNamedBytes = 120, kTagsBytesShown = 160;
+constexpr std::size_t kSilentNamedMax = 16;  // a report has no room for more
 
 }  // namespace
 
@@ -86,17 +86,11 @@ std::optional<Problem> SilentSeries::silence(Instant now) const {
   std::ranges::sort(silent, {}, [](const Series* series) {
     return std::tuple(series->first - series->last, std::string_view(series->tags));
   });
-  std::string names;
-  std::size_t named = 0;
-  for (; named < silent.size() && names.size() < kNamedBytes; ++named) {
-    const Series& series = *silent[named];
-    names += (named == 0 ? "" : ", ") + foreign_text(series.stream) + " with " +
-             foreign_text(tags_text(rules::tags_of_series(series.tags)), kTagsBytesShown);
-  }
-  if (named < silent.size()) names += " and others";
-  return make_notice("sensor_silent", std::to_string(silent.size()) +
-                                          (silent.size() == 1 ? " series has" : " series have") +
-                                          " had no reading for more than an hour: " + names + ".");
+  fleet::SilentSensors sensors{silent.size()};
+  silent.resize(std::min(silent.size(), kSilentNamedMax));
+  for (const Series* const series : silent)
+    sensors.named.push_back({series->stream, rules::tags_of_series(series->tags)});
+  return sensors.notice();
 }
 
 Problem SilentSeries::crowding() const {

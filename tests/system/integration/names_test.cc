@@ -164,17 +164,22 @@ TEST(Names, ARetiredSensorMayBeSilent) {
   report.nodes[0].name = "home";
   report.nodes[0].inputs.silent["cold"] = 4000;
   const Problem notice = series.check(Instant(std::chrono::minutes(100))).at(0);
-  report.nodes[0].inputs.problems.push_back({notice.code, notice.cause});
+  report.nodes[0].inputs.problems.push_back({notice.code, notice.data});
+  report.self = report.nodes[0].node;
+  report.problems = {notice};
   const auto after_retiring = [&](const std::string& unit) {
     posted_to(gateway, "/v1/metadata",
               {{"stream", "cold"}, {"tags", {{"unit", unit}}}, {"retired", true}});
-    return api::in_service(report, gateway.database()).nodes[0].inputs;
+    return api::in_service(report, gateway.database());
   };
   const auto one = after_retiring(left), both = after_retiring("right");
   EXPECT_EQ(one.problems.at(0).cause,
             R"(1 series has had no reading for more than an hour: "cold" with "unit=right".)");
-  EXPECT_EQ(one.silent.size(), 1U);
-  EXPECT_TRUE(both.problems.empty() && both.silent.empty());
+  EXPECT_EQ(one.nodes[0].inputs.problems.at(0).cause,
+            R"({"count":1,"series":[["cold",{"unit":"right"}]]})");
+  EXPECT_EQ(one.nodes[0].inputs.silent.size(), 1U);
+  EXPECT_TRUE(both.problems.empty());
+  EXPECT_TRUE(both.nodes[0].inputs.problems.empty() && both.nodes[0].inputs.silent.empty());
 }
 
 class AttachedHistory : public testing::Test {
