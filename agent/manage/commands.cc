@@ -41,11 +41,10 @@ bool drain(int pipe, std::string& output) {
   return true;
 }
 
-fleet::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
-                             const std::stop_token& stop) {
-  Result<ChildProgram> program = ChildProgram::start(allowed.command);
+fleet::Report await_end(Result<ChildProgram>& program, Duration timeout,
+                        const std::stop_token& stop) {
   if (!program.ok()) return outcome("failed", program.error().context);
-  const Instant deadline = steady_now() + allowed.timeout;
+  const Instant deadline = steady_now() + timeout;
   std::string output;
   pollfd polled[] = {
       {program->out(), POLLIN, 0}, {program->err(), POLLIN, 0}, {program->end(), POLLIN, 0}};
@@ -62,14 +61,20 @@ fleet::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
   return outcome("failed", "the program did not end in time and was killed", output);
 }
 
+fleet::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
+                             const std::stop_token& stop) {
+  Result<ChildProgram> program = ChildProgram::start(allowed.command);
+  return await_end(program, allowed.timeout, stop);
+}
+
 // Packages and archives put a shell command into $DUNLIN_REBOOT. An image has a supervisor.
 Result<void> reboot_machine() {
   const std::string command = environment_variable("DUNLIN_REBOOT");
   if (command.empty()) return ServiceManager::from_environment().reboot();
-  const fleet::Report ended =
-      run_to_its_end({"reboot", {"/bin/sh", "-c", command}, std::chrono::seconds(10)}, {});
+  Result<ChildProgram> program = ChildProgram::start({"/bin/sh", "-c", command});
+  const fleet::Report ended = await_end(program, std::chrono::seconds(10), {});
   // The shutdown may end the command before it returns.
-  if (ended.state == "done" || ended.detail.starts_with("killed by signal")) return {};
+  if (ended.state == "done" || (program.ok() && program->was_killed())) return {};
   return {Errc::io,
           "the machine does not allow the reboot; `" + command + "` gave: " + ended.detail};
 }

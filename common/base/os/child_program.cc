@@ -181,7 +181,8 @@ ChildProgram::ChildProgram(ChildProgram&& other) noexcept
     : pid_(std::exchange(other.pid_, -1)),
       out_(std::move(other.out_)),
       err_(std::move(other.err_)),
-      end_(std::move(other.end_)) {}
+      end_(std::move(other.end_)),
+      killed_(other.killed_) {}
 
 ChildProgram::~ChildProgram() {
   (void)kill();
@@ -209,6 +210,7 @@ std::optional<std::string> ChildProgram::ended() {
   ::kill(-pid_, SIGKILL);
   waitid(P_PID, id, &info, WEXITED);
   pid_ = -1;
+  killed_ = info.si_code != CLD_EXITED;
   return in_words(info);
 }
 

@@ -67,6 +67,8 @@ class ChildProgram {
   // Returns nothing while the program runs, "" after exit code 0, else a description of the
   // failure.
   std::optional<std::string> ended();
+  // Returns whether ended() has found that a signal killed the program.
+  bool was_killed() const { return killed_; }
 
   // Sends SIGTERM to the process group, and SIGKILL 100 ms later. Returns `timeout` if the program
   // is still stuck in the kernel after another 100 ms.
@@ -77,6 +79,7 @@ class ChildProgram {
 
   pid_t pid_;  // -1 = already reaped
   FileDescriptor out_, err_, end_;
+  bool killed_ = false;
 };
 
 }  // namespace dunlin
