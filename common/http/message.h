@@ -42,6 +42,7 @@ struct Request {
   bool has_route = true;  // false if the server will answer 404 or 405; for the guard
   // ServerOptions::identify sets the remaining members.
   std::string client = {};  // whose shares the request uses, such as "the token grafana"
+  std::string token = {};   // the name of the client's valid token, or ""
   bool may_read = true;     // false if the client may only write
   bool operates = false;    // the client is an operator or an administrator
   std::shared_ptr<RequestBudget> budget = {};

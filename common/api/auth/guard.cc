@@ -321,6 +321,7 @@ void Guard::identify(http::Request& request) {
   const feature::Permission needed = permission_of(request);
   const bool trusted = rights.write && !rights.role.empty();
   request.client = rights.client;
+  request.token = rights.token ? rights.token->name : "";
   request.operates = rights.write;
   request.authenticated = rights.account || rights.token;
   // A reader's certificate may be revoked, so it does not help a token here.

@@ -57,12 +57,6 @@ http::Response influxdb3_refusal(const PostedBody::Counts& counts) {
   return as_influxdb(400, {{"error", "partial write of line protocol occurred"}, {"data", lines}});
 }
 
-// Returns the name of the client's token, or "".
-std::string writing_token(const http::Request& request) {
-  constexpr std::string_view kToken = "the token ";
-  return request.client.starts_with(kToken) ? request.client.substr(kToken.size()) : "";
-}
-
 // Drops the body of a batch that the node has already.
 http::Response answer_repeat(const ImportReceipt& receipt) {
   const nlohmann::json answer{{"stored", 0},
@@ -113,7 +107,7 @@ http::Response WriteEndpoints::begin_import(const http::Request& request) {
       (!policy.empty() && !formats::check_field_name(policy).ok()))
     return http::problem({Errc::invalid_argument, "db and policy have up to 128 printable bytes"});
   const Result<std::string> tag = retention_.begin_import(
-      database, policy, request.parameter("force") == "true", writing_token(request));
+      database, policy, request.parameter("force") == "true", request.token);
   if (!tag.ok()) return http::problem(tag.error());
   const Result<std::string> other = retention_.imported_policy(*tag, policy);
   if (!other.ok()) return http::problem(other.error());
@@ -206,7 +200,7 @@ http::Response WriteEndpoints::post(const http::Request& request) {
   // Without a receipt the batch is only stored again, so errors need not stop the import.
   std::string receipt;
   if (const std::string batch = request.header("idempotency-key"); *import != 0 && !batch.empty()) {
-    if (const auto key = receipt_key(context_.log_path(), writing_token(request), batch); key.ok())
+    if (const auto key = receipt_key(context_.log_path(), request.token, batch); key.ok())
       receipt = *key;
   }
   if (!receipt.empty() && request.header("cache-control") != "no-cache") {
@@ -240,7 +234,7 @@ http::Response WriteEndpoints::receive(const Sender& sender, const http::Request
   };
   if (!context_.appender) return fail(503, "this node takes no readings");
   const std::string encoding = lower(request.header("content-encoding"));
-  options.token = writing_token(request);
+  options.token = request.token;
   options.may_read = request.may_read;
   options.flushes = sender.flushes;
   options.gzip = encoding == "gzip";
