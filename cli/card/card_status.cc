@@ -80,7 +80,7 @@ std::string broker_trouble(const daemon::Health& health) {
   if (health.broker_connected) return "The broker answers, but no gateway does. Check the server.";
   if (health.broker_reason.empty()) return "The broker does not answer. Check the firewall.";
   return "Not connected: " + health.broker_reason +
-         (mentions(health.broker_reason, "refuses our certificate")
+         (health.certificate_refused
               ? "\nLook for the device in the console, or write a new token into dunlin.txt."
               : "");
 }

@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::size_t kReasonBytesMax = 1024;
 constexpr char kNoBroker = 2;  // in place of 0 or 1 for the connection
-constexpr unsigned kIsMember = 1, kHearsGateway = 2, kAwaitsAck = 4;
+constexpr unsigned kIsMember = 1, kHearsGateway = 2, kAwaitsAck = 4, kIsRefused = 8;
 
 // Returns ",FLAGS,ACKED_ENTRIES" for a member.
 std::string delivery_text(const node::NodeReport& report) {
@@ -29,8 +29,9 @@ std::string delivery_text(const node::NodeReport& report) {
         acked += log.acked_entries;
     }
   }
-  const unsigned flags =
-      kIsMember | (hears ? kHearsGateway : 0) | (report.awaits_ack ? kAwaitsAck : 0);
+  const unsigned flags = kIsMember | (hears ? kHearsGateway : 0) |
+                         (report.awaits_ack ? kAwaitsAck : 0) |
+                         (report.broker.certificate_refused ? kIsRefused : 0);
   return "," + std::to_string(flags) + "," + std::to_string(acked);
 }
 
@@ -80,6 +81,7 @@ Result<Health> ask_health(const std::string& data_dir) {
   health.member = (flags & kIsMember) != 0;
   health.hears_gateway = (flags & kHearsGateway) != 0;
   health.awaits_ack = (flags & kAwaitsAck) != 0;
+  health.certificate_refused = (flags & kIsRefused) != 0;
   health.acked_entries = next();
   return health;
 }

@@ -34,9 +34,10 @@ struct Health {
   bool broker_configured = true;
   bool member = false;  // the node runs with a certificate of a fleet
   // Only such an agent tells the rest.
-  bool hears_gateway = false;       // or it has connected, and rests until its next send
-  bool awaits_ack = false;          // it has sent entries that no gateway has acknowledged
-  std::uint64_t acked_entries = 0;  // its entries with readings that gateways have stored
+  bool hears_gateway = false;        // or it has connected, and rests until its next send
+  bool awaits_ack = false;           // it has sent entries that no gateway has acknowledged
+  std::uint64_t acked_entries = 0;   // its entries with readings that gateways have stored
+  bool certificate_refused = false;  // by the broker
 };
 
 // Queries the health of the node that uses `data_dir`. Returns `closed` if it is not running, or

@@ -5,6 +5,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/time/backoff.h"
 #include "common/base/time/wall_clock.h"
+#include "common/node/transport/reasons.h"
 
 namespace dunlin::node {
 
@@ -22,6 +23,7 @@ void BrokerLink::up() {
   if (state_.connects++ == 0) state_.first_connected = steady_now();
   if (state_.last_outage && !state_.last_outage->end) state_.last_outage->end = steady_now();
   state_.reason.clear();
+  state_.certificate_refused = false;
   attempts_ = 0;
   told_at_.reset();
 }
@@ -31,6 +33,7 @@ void BrokerLink::rest() {
   state_.connected = false;
   state_.resting = true;
   state_.reason.clear();
+  state_.certificate_refused = false;
 }
 
 void BrokerLink::down(const Error& reason, Instant now) {
@@ -42,6 +45,7 @@ void BrokerLink::down(const Error& reason, Instant now) {
   state_.resting = false;
   if (!state_.last_outage || state_.last_outage->end) state_.last_outage = {now};
   state_.reason = state_.last_outage->reason = reason.context;
+  state_.certificate_refused = reason.reason == kCertificateRefused;
   state_.failures[std::string(to_string(reason.code))] += 1;
   if (state_.connected) {
     state_.connected = false;

@@ -19,6 +19,7 @@ struct BrokerState {
   std::uint64_t connects = 0;  // successful connection attempts since startup
   bool configured = true;      // false: the node runs without a broker
   bool resting = false;        // an agent with a schedule has no connection, and nothing has failed
+  bool certificate_refused = false;  // by the broker, which is then the `reason`
 
   Instant first_connected{};  // when the first connection since startup began
   // The latest time without a connection. `reason` is that of its last failure.

@@ -9,5 +9,7 @@ inline constexpr const char* kSubscriptionRefused = "subscription_refused";
 inline constexpr const char* kConnectionForgotten = "connection_forgotten";
 // The reason of a failed attempt if the broker is there, but may lack our version of MQTT.
 inline constexpr const char* kProtocolRefused = "protocol_refused";
+// The reason of a failed attempt if the broker has rejected our certificate.
+inline constexpr const char* kCertificateRefused = "certificate_refused";
 
 }  // namespace dunlin

@@ -120,11 +120,15 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
   char byte = 0;
   const int wait_ms = kObjectionMs + static_cast<int>(2 * round_trip.count() / 1000);
   if (::poll(&answer, 1, wait_ms) == 1 && SSL_read(session.get(), &byte, 1) <= 0) {
+    const bool revoked =
+        ERR_GET_REASON(ERR_peek_last_error()) == SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED;
     const std::string why = last_error();
-    if (why.ends_with("certificate revoked"))
+    if (revoked)
       return {Errc::untrusted,
-              "the broker refuses our certificate: it is revoked, or not yet in the access list"};
-    if (!why.empty()) return {Errc::untrusted, "the broker refuses our certificate: " + why};
+              "the broker refuses our certificate: it is revoked, or not yet in the access list",
+              kCertificateRefused};
+    if (!why.empty())
+      return {Errc::untrusted, "the broker refuses our certificate: " + why, kCertificateRefused};
   }
   return {Errc::not_connected, "TLS works, but the broker does not answer", kProtocolRefused};
 }
