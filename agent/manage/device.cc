@@ -146,7 +146,9 @@ Result<void> Device::restart_input(const std::string& id) {
 Result<void> Device::check_would_start() const {
   const Result<AgentConfig> loaded = load_agent_config(config_.node.file, {});
   if (loaded.ok()) return {};
-  return {Errc::config, fleet::kWouldNotStart + loaded.error().context};
+  return Error{Errc::config,
+               "Dunlin would not start again with its configuration: " + loaded.error().context,
+               fleet::kWouldNotStart};
 }
 
 Result<void> Device::start_missing_inputs() {

@@ -44,7 +44,8 @@ Updates::Updates(Device& device)
                lines["detail"],
                std::atoll(lines["began"].c_str()),
                std::atoll(lines["took"].c_str()),
-               lines["inputs"]};
+               lines["inputs"],
+               lines["reason"]};
 }
 
 void Updates::desire(const fleet::DesiredMessage& desired) {
@@ -55,12 +56,15 @@ void Updates::desire(const fleet::DesiredMessage& desired) {
 
 void Updates::repeat_reports() {
   if (progress_.state.empty()) return;
-  device_.report({"update", progress_.rollout, progress_.state, progress_.detail, progress_.took});
+  device_.report({"update", progress_.rollout, progress_.state, progress_.detail, progress_.took,
+                  progress_.reason});
 }
 
-void Updates::report(const std::string& state, const std::string& detail) {
+void Updates::report(const std::string& state, const std::string& detail,
+                     const std::string& reason) {
   progress_.state = state;
   progress_.detail = detail;
+  progress_.reason = reason;
   if (const std::optional<UtcMicros> now = device_.utc(); now && progress_.began > 0)
     progress_.took = std::max(progress_.took, *now - progress_.began);
   if (!is_fetching() && state != "trying") {
@@ -73,6 +77,7 @@ void Updates::report(const std::string& state, const std::string& detail) {
                            fleet::settings_text({{"rollout", progress_.rollout},
                                                  {"state", state},
                                                  {"detail", detail},
+                                                 {"reason", reason},
                                                  {"began", std::to_string(progress_.began)},
                                                  {"took", std::to_string(progress_.took)},
                                                  {"inputs", progress_.inputs}}));
@@ -86,7 +91,7 @@ Duration Updates::work() {
   const Result<Duration> pause = advance(status);
   if (pause.ok()) return *pause;
   if (status.state != "trying") {
-    report("failed", pause.error().context);
+    report("failed", pause.error().context, pause.error().reason);
     return Duration();
   }
   telemetry::error("update_not_kept", {{"error", pause.error().message()}});
@@ -103,7 +108,7 @@ Result<Duration> Updates::advance(const update::Status& status) {
   const bool running = is_fetching() || progress_.state == "trying";
   const bool was_undone = progress_.state == "kept" && status.state == "failed";
   if ((running || was_undone) && status.rollout == progress_.rollout && status.state != "planned")
-    report(status.state, status.detail);
+    report(status.state, status.detail, status.reason);
   if (asked_ == "install" && !has_ended()) {  // it is too late to withdraw the update
     DUNLIN_TRY(check_updater());
     return kLookAtStatus;

@@ -32,12 +32,14 @@ class Updates final : public Handler {
     std::int64_t took = 0;  // microseconds from `began` to the latest report
     // The ids of the inputs that worked with the old version. A comma follows each id.
     std::string inputs;
+    std::string reason = {};  // the Error::reason of a failure
   };
   bool has_ended() const { return progress_.state == "kept" || progress_.state == "failed"; }
   bool is_fetching() const {
     return progress_.state == "downloading" || progress_.state == fleet::kOverBudget;
   }
-  void report(const std::string& state, const std::string& detail = {});
+  void report(const std::string& state, const std::string& detail = {},
+              const std::string& reason = {});
 
   Result<Duration> advance(const update::Status& status);
   Result<Duration> fetch(const update::Status& status);

@@ -59,7 +59,11 @@ Result<void> Installer::step() {
     return {};
   status = {"", request.rollout, slots_.other(), request.healthy_for, request.rollback_after};
   const Result<void> done = advance(request, status);
-  if (!done.ok()) status = {"failed", request.rollout, {}, {}, {}, done.error().context};
+  if (!done.ok())
+    status = {.state = "failed",
+              .rollout = request.rollout,
+              .detail = done.error().context,
+              .reason = done.error().reason};
   // Record the state before telling the boot loader to try the new slot. Otherwise the new version
   // could start without the timer that ends its trial.
   DUNLIN_TRY(slots_.record(status));

@@ -106,10 +106,10 @@ Result<void> PackageSlots::check(const std::string& slot) const {
   DUNLIN_ASSIGN(const update::Release release, update::open_release(manifest, trusted));
   if (release.target != target().value())
     return {Errc::untrusted, "the release is for " + release.target};
-  const bool is_older = update::is_older(release.version, package_.version);
+  const bool is_older = fleet::is_older(release.version, package_.version);
   const bool is_wanted =
       (!is_older || release.downgrade) && is_later(path, package_.prefix + "/bin/dunlin-agent");
-  if (!update::is_older(package_.version, release.version) && !is_wanted)
+  if (!fleet::is_older(package_.version, release.version) && !is_wanted)
     return {Errc::exists, "the package is newer than the update to " + release.version};
   return check_files(folder, release);
 }

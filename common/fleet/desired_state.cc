@@ -1,6 +1,7 @@
 #include "common/fleet/desired_state.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "common/base/config/nearest.h"
 #include "common/base/sha256.h"
@@ -108,6 +109,17 @@ Bytes statement_of(ByteView body) {
   return statement;
 }
 
+// Returns the leading numbers of a version such as "0.10.2".
+std::vector<unsigned> numbers_of(std::string_view version) {
+  std::vector<unsigned> numbers;
+  const char* const end = version.data() + version.size();
+  for (const char* at = version.data(); at != end; ++at) {
+    at = std::from_chars(at, end, numbers.emplace_back()).ptr;
+    if (at == end || *at != '.') break;
+  }
+  return numbers;
+}
+
 }  // namespace
 
 Result<NodeId> check_signer(ByteView certificate_der, ByteView statement,
@@ -125,6 +137,10 @@ Result<NodeId> check_signer(ByteView certificate_der, ByteView statement,
   DUNLIN_TRY(
       security::make_mbedtls_verifier()->verify(certificate.public_key(), statement, signature));
   return certificate.node();
+}
+
+bool is_older(std::string_view version, std::string_view other) {
+  return numbers_of(version) < numbers_of(other);
 }
 
 std::string digest_of(const DesiredState& state) {

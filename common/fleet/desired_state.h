@@ -31,12 +31,9 @@ inline constexpr char kClassCapability[] = "class/";
 inline constexpr char kTargetCapability[] = "target/";
 // A managed agent announces some addresses of its machine, separated by commas.
 inline constexpr char kAddressesCapability[] = "addresses/";
-// Returns whether a version is unknown (empty), or so old that it announces neither a target nor
-// its stop.
-inline bool is_before_0_5(std::string_view version) {
-  const std::string_view minor = version.substr(0, version.rfind('.'));
-  return minor.size() <= 3 && minor < "0.5";
-}
+
+// Compares the leading numbers of two versions such as "0.10.2".
+bool is_older(std::string_view version, std::string_view other);
 
 // Maps keys of the agent's configuration, such as "input.host.interval", to their values.
 using Settings = std::map<std::string, std::string>;

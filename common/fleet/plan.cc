@@ -238,32 +238,18 @@ Result<Update> Plan::Rollout::update_for(const Device& device) const {
   if (!device.version.empty() && !device.managed)
     return {Errc::unsupported,
             "the device runs no dunlin-agent, or its configuration disables [manage]"};
-  // Agents before 0.5.0 name no target. They refuse a wrong release, and progress_of() skips them.
-  if (device.target.empty() && !is_before_0_5(device.version))
+  if (device.target.empty() && !device.version.empty())
     return {Errc::unsupported,
             "the device runs in a container, or was installed by hand; update it in that way"};
   const std::map<std::string, std::string> all = releases();
-  std::vector<std::string> fitting;
-  const auto take = [&](const std::string& prefix) {
-    for (const auto& [target, hash] : all) {
-      if ((target + "/").starts_with(prefix)) fitting.push_back(hash);
-    }
-  };
-  const bool is_of_0_4 = all.contains("") && !device.target.starts_with("package/");
-  if (all.contains(device.target) || is_of_0_4) {
-    fitting = {all.at(is_of_0_4 ? "" : device.target)};
-  } else if (device.target.empty()) {
-    take("image/" + device.device_class + "/");
-    if (fitting.empty()) take("archive/");
-    if (fitting.empty() && !device_class.empty()) take("image/");
-  }
-  if (fitting.size() == 1)
-    return Update{update.rollout, fitting[0], update.healthy_for, update.rollback_after};
-  if (!device.target.empty())
-    return {Errc::unsupported, "the rollout has no file for " + foreign_text(device.target)};
-  if (device.version.empty())
+  auto release = all.find(device.target);
+  // A rollout without a target has an image or an archive.
+  if (release == all.end() && !device.target.starts_with("package/")) release = all.find("");
+  if (release != all.end())
+    return Update{update.rollout, release->second, update.healthy_for, update.rollback_after};
+  if (device.target.empty())
     return {Errc::unsupported, "this gateway has not heard the device yet"};
-  return {Errc::unsupported, kOldAgentAdvice};
+  return {Errc::unsupported, "the rollout has no file for " + foreign_text(device.target)};
 }
 
 const Plan::Rollout* Plan::rollout_for(const Device& device) const {

@@ -24,11 +24,6 @@ inline constexpr char kReportConfig[] = "report-config";
 // No device is in this scope of fleet_settings. It has the grants of the shared tables.
 inline constexpr char kTableGrantsScope[] = "table_grants";
 
-// Says why a rollout skips an agent that is too old to name its target.
-inline constexpr char kOldAgentAdvice[] =
-    "the device runs a version before 0.5.0; run the install command on it again, or roll out "
-    "only the archive or image that it has";
-
 using series::Label;
 using series::Labels;
 using series::labels_by_node;
@@ -145,6 +140,13 @@ struct Plan {
     RolloutState state = {};
     std::string requested_by = {};
     UtcMicros time = 0;
+
+    struct Manifest {
+      std::string version;
+      bool downgrade = false;
+    };
+    // What the manifests say that this gateway has, by their hash. read_plan() leaves it empty.
+    std::map<std::string, Manifest> manifests = {};
 
     // Returns the hash of each release's manifest, by target.
     std::map<std::string, std::string> releases() const;

@@ -20,8 +20,11 @@ inline constexpr char kAbsence[] = "absence";
 inline constexpr std::string_view kAbsenceCauses[] = {
     "crashed",       "rebooted",     "unclean_shutdown", "stopped",
     "misconfigured", "start_failed", "disconnected"};
-// Begins the detail of a command or an update that the device refuses for this reason.
-inline constexpr char kWouldNotStart[] = "Dunlin would not start again with its configuration: ";
+// Why a device refuses an update through no fault of the release. Each is an Error::reason, and the
+// `data` of a report of the kind "update" with the state "failed".
+inline constexpr char kWouldNotStart[] = "would_not_start";  // its configuration has errors
+inline constexpr char kOtherTarget[] = "other_target";
+inline constexpr char kLowerVersion[] = "lower_version";
 inline constexpr int kRepeatedCrashes = 3;  // so many crashes in a row are a problem
 inline constexpr std::size_t kDetailBytesMax = 1024, kDataBytesMax = 32 * 1024;
 

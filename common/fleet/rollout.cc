@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "common/base/problems/problem.h"
 #include "common/base/text/text.h"
 
 namespace dunlin::fleet {
@@ -19,16 +20,25 @@ constexpr std::size_t kNamedMax = 3;  // the reason for a stop names so many dev
 constexpr std::string_view kPhases[] = {"waiting", "downloading", "trying",
                                         "kept",    "failed",      "skipped"};
 
-// Returns why a device has refused a release through no fault of the release, or "". Agents of
-// 0.4.0 use most of these words too, so they never change.
-std::string reason_to_skip(const Device& device, const Report& report) {
-  const std::string& said = report.detail;
+// Returns why a device has refused a release through no fault of the release, or "".
+std::string reason_to_skip(const Report& report) {
   if (report.state != "failed") return "";
-  if (said.starts_with("this device does not run from") || said.starts_with("the release is for "))
-    return device.target.empty() ? kOldAgentAdvice
-                                 : "the device could not take this rollout; start a new one";
-  if (said.starts_with(kWouldNotStart)) return said;
-  return said.starts_with("version ") && said.ends_with("--downgrade if you mean it") ? said : "";
+  if (report.data == kOtherTarget) return "the device could not take this rollout; start a new one";
+  return report.data == kWouldNotStart || report.data == kLowerVersion ? report.detail : "";
+}
+
+// Returns the progress of a device that has not begun.
+Progress progress_at_start(const Plan::Rollout& rollout, const Device& device) {
+  const Result<Update> update = rollout.update_for(device);
+  if (!update.ok()) return {Phase::skipped, update.error().context};
+  // Until the manifest is here, no device could download the release anyway.
+  const auto known = rollout.manifests.find(update->manifest);
+  const Plan::Rollout::Manifest manifest =
+      known != rollout.manifests.end() ? known->second : Plan::Rollout::Manifest{rollout.version};
+  if (manifest.downgrade || manifest.version.empty() || !is_older(manifest.version, device.version))
+    return {};
+  return {Phase::skipped, "the device runs the higher version " + foreign_text(device.version) +
+                              "; use --downgrade if you mean it"};
 }
 
 }  // namespace
@@ -39,11 +49,8 @@ std::string_view to_string(Phase phase) {
 
 Progress progress_of(const Plan::Rollout& rollout, const Device& device, Instant now) {
   const Device::Heard* const heard = device.heard("update", rollout.update.rollout);
-  if (heard == nullptr) {
-    const Result<Update> update = rollout.update_for(device);
-    return update.ok() ? Progress() : Progress{Phase::skipped, update.error().context};
-  }
-  if (std::string why = reason_to_skip(device, heard->report); !why.empty())
+  if (heard == nullptr) return progress_at_start(rollout, device);
+  if (std::string why = reason_to_skip(heard->report); !why.empty())
     return {Phase::skipped, std::move(why)};
   Progress progress{Phase::waiting, heard->report.detail, Duration(heard->report.number)};
   if (const auto* name = std::ranges::find(kPhases, heard->report.state); name != std::end(kPhases))

@@ -9,7 +9,8 @@ namespace dunlin::fleet {
 
 // The progress of one device in a rollout. Devices report the states "downloading", "trying",
 // "kept" and "failed" under the kind "update"; any other state counts as waiting. The rollout
-// skips a device for which it has no release.
+// skips a device for which it has no release, one with a higher version unless the release is a
+// downgrade, and one that fails for a reason of report.h.
 enum class Phase { waiting, downloading, trying, kept, failed, skipped };
 std::string_view to_string(Phase phase);
 // A device reports this state while the budget of its link cannot pay for the download.

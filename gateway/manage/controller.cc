@@ -10,6 +10,7 @@
 #include "common/fleet/problems.h"
 #include "common/fleet/question.h"
 #include "common/node/topics.h"
+#include "gateway/manage/releases.h"
 #include "gateway/renames/corrected_rules.h"
 
 namespace dunlin::gateway {
@@ -280,7 +281,8 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   const bool nodes =
       plan || peers || known != view_.devices.size() || now.mono >= nodes_at_ + pause;
   if (nodes) read_nodes(now);
-  if (!nodes && !reports) return false;
+  const bool manifests = add_manifests(options_.data_dir, view_.plan);
+  if (!nodes && !reports && !manifests) return false;
   view_.version += 1;
   view_.plan_rollouts(now);
   node_.problems().set("devices", view_.problems(now));

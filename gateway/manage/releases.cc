@@ -13,6 +13,7 @@ namespace dunlin::gateway {
 
 namespace {
 
+constexpr char kReleasesFolder[] = "/releases";
 // The gateway keeps the releases of this many recent rollouts for each class and target. The
 // operator needs the earlier releases to make patches from them.
 constexpr int kReleasesOfClass = 4;
@@ -53,8 +54,28 @@ std::vector<update::Blob> blobs_of_release(const update::Blobs& blobs, const Has
 
 }  // namespace
 
+bool add_manifests(const std::string& data_dir, fleet::Plan& plan) {
+  const update::Blobs blobs(data_dir + kReleasesFolder);
+  bool added = false;
+  for (fleet::Plan::Rollout& rollout : plan.rollouts) {
+    if (plan.is_superseded(rollout)) continue;
+    for (const auto& [target, hex] : rollout.releases()) {
+      const Result<Hash> hash = update::hash_from(hex);
+      if (!hash.ok() || rollout.manifests.contains(hex)) continue;
+      const auto bytes = update::read_part(blobs.path(*hash), {0, update::kManifestBytesMax});
+      if (!bytes.ok()) continue;
+      // Devices check the signature, and report why they refuse an invalid manifest.
+      const Result<update::Release> release = update::read_release(*bytes);
+      fleet::Plan::Rollout::Manifest& manifest = rollout.manifests[hex];
+      if (release.ok()) manifest = {release->version, release->downgrade};
+      added = true;
+    }
+  }
+  return added;
+}
+
 Releases::Releases(node::ControlChannel& channel, const daemon::NodeConfig& config)
-    : channel_(channel), options_(config.database), blobs_(options_.data_dir + "/releases") {}
+    : channel_(channel), options_(config.database), blobs_(options_.data_dir + kReleasesFolder) {}
 
 Result<std::unique_ptr<Releases>> Releases::start(const std::string& node_id,
                                                   node::ControlChannel& channel,

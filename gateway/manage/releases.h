@@ -4,11 +4,16 @@
 #include <mutex>
 #include <thread>
 
+#include "common/fleet/plan.h"
 #include "common/fleet/update/transfer.h"
 #include "common/node/node.h"
 #include "gateway/feature.h"
 
 namespace dunlin::gateway {
+
+// Adds the manifests that the gateway has by now to the rollouts of a plan. Returns whether it has
+// added any.
+bool add_manifests(const std::string& data_dir, fleet::Plan& plan);
 
 // Keeps the releases of the fleet's rollouts in the folder `releases` of the data directory, and
 // serves them to devices and to other gateways (docs/internals/updates.md).

@@ -244,6 +244,8 @@ TEST_F(ImageUpdate, RefusesForeignOlderAndTamperedReleasesBeforeItWrites) {
     EXPECT_THAT(ask("install", std::to_string(++count), manifest).detail, HasSubstr(reason));
     EXPECT_FALSE(std::filesystem::exists(folder_.file("boot/b"))) << reason;
   }
+  EXPECT_EQ(ask("plan", "lower", fleet_.sign(older)).reason, "lower_version");
+  EXPECT_EQ(ask("plan", "other", fleet_.sign(other_class)).reason, "other_target");
   older.downgrade = true;
   EXPECT_EQ(ask("plan", "meant", fleet_.sign(older)).state, "planned");
 

@@ -54,7 +54,7 @@ Departure departure_of(const NodeStatus& node) {
   // We may have missed a clean stop if we have not heard the node since our own start.
   const bool would_say = node.role == Role::agent && node.last_live != 0 &&
                          !capability_after(node, replication::kSleeps) &&
-                         !fleet::is_before_0_5(capability_after(node, "dunlin/").value_or(""));
+                         capability_after(node, "dunlin/");
   return would_say ? Departure::lost : Departure::unknown;
 }
 

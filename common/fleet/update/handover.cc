@@ -7,7 +7,7 @@ namespace dunlin::update {
 
 namespace {
 
-constexpr std::size_t kIdBytesMax = 64, kReasonBytesMax = 280;
+constexpr std::size_t kIdBytesMax = 64, kDetailKeptBytesMax = 280, kReasonBytesMax = 32;
 constexpr std::uint64_t kSecondsMax = 7 * 24 * 3600;
 
 std::string one_line(std::string text, std::size_t size_max) {
@@ -43,7 +43,7 @@ std::string write_request(const Request& request) {
                                {"manifest", to_hex(request.manifest)},
                                {"healthy_for", seconds_text(request.healthy_for)},
                                {"return_after", seconds_text(request.rollback_after)},
-                               {"detail", one_line(request.detail, kReasonBytesMax)}});
+                               {"detail", one_line(request.detail, kDetailKeptBytesMax)}});
 }
 
 Result<Request> read_request(std::string_view text) {
@@ -55,7 +55,7 @@ Result<Request> read_request(std::string_view text) {
                  manifest,
                  seconds_in(lines["healthy_for"]),
                  seconds_in(lines["return_after"]),
-                 one_line(lines["detail"], kReasonBytesMax)};
+                 one_line(lines["detail"], kDetailKeptBytesMax)};
 }
 
 std::string write_status(const Status& status) {
@@ -64,7 +64,8 @@ std::string write_status(const Status& status) {
                         {"slot", status.slot},
                         {"healthy_for", seconds_text(status.healthy_for)},
                         {"return_after", seconds_text(status.rollback_after)},
-                        {"detail", one_line(status.detail, kReasonBytesMax)}};
+                        {"detail", one_line(status.detail, kDetailKeptBytesMax)}};
+  if (!status.reason.empty()) lines["reason"] = one_line(status.reason, kReasonBytesMax);
   if (status.signer != NodeId()) lines["signer"] = status.signer.to_string();
   for (const Blob& blob : status.needs) lines[to_hex(blob.hash)] = std::to_string(blob.size);
   return fleet::settings_text(lines);
@@ -78,6 +79,7 @@ Status read_status(std::string_view text) {
                 seconds_in(lines["healthy_for"]),
                 seconds_in(lines["return_after"]),
                 lines["detail"]};
+  status.reason = lines["reason"];
   if (const auto signer = NodeId::from_string(lines["signer"]); signer.ok())
     status.signer = *signer;
   for (const auto& [key, value] : lines) {

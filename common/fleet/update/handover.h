@@ -37,6 +37,7 @@ struct Status {
   std::string detail = {};
   NodeId signer = {};            // the signer of the release, in the state "planned"
   std::vector<Blob> needs = {};  // the blobs to download, in the state "planned"
+  std::string reason = {};       // the Error::reason in the state "failed"; usually empty
   bool operator==(const Status&) const = default;
 };
 

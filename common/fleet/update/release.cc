@@ -1,10 +1,11 @@
 #include "common/fleet/update/release.h"
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 
 #include "common/core/codec/cbor.h"
+#include "common/fleet/desired_state.h"
+#include "common/fleet/report.h"
 
 namespace dunlin::update {
 
@@ -100,17 +101,6 @@ Result<Envelope> read_envelope(ByteView manifest) {
   return envelope;
 }
 
-// Returns the leading numbers of a version such as "0.10.2".
-std::vector<unsigned> numbers_of(std::string_view version) {
-  std::vector<unsigned> numbers;
-  const char* const end = version.data() + version.size();
-  for (const char* at = version.data(); at != end; ++at) {
-    at = std::from_chars(at, end, numbers.emplace_back()).ptr;
-    if (at == end || *at != '.') break;
-  }
-  return numbers;
-}
-
 }  // namespace
 
 std::vector<Blob> Release::blobs() const {
@@ -181,22 +171,20 @@ Result<Release> read_release(ByteView manifest) {
   return read_body(envelope.body);
 }
 
-// Gateways skip a device by the first and the last of these texts (rollout.cc), so keep their
-// words.
 Result<void> check_succeeds(const Release& release, const Running& running) {
   if (release.target != running.target)
-    return {Errc::untrusted,
-            "the release is for " + release.target + ", but this device runs " + running.target};
+    return Error{
+        Errc::untrusted,
+        "the release is for " + release.target + ", but this device runs " + running.target,
+        fleet::kOtherTarget};
   if (release.time < running.time)
     return {Errc::untrusted, "the release was signed before the one that this device runs"};
-  if (!release.downgrade && is_older(release.version, running.version))
-    return {Errc::untrusted, "version " + release.version + " is older than " + running.version +
-                                 "; use --downgrade if you mean it"};
+  if (!release.downgrade && fleet::is_older(release.version, running.version))
+    return Error{Errc::untrusted,
+                 "version " + release.version + " is older than " + running.version +
+                     "; use --downgrade if you mean it",
+                 fleet::kLowerVersion};
   return {};
-}
-
-bool is_older(std::string_view version, std::string_view other) {
-  return numbers_of(version) < numbers_of(other);
 }
 
 Result<Hash> hash_from(std::string_view hex) {

@@ -69,11 +69,9 @@ struct Running {
   std::string target, version;
   UtcMicros time = 0;  // when the running release was signed; 0 if it was installed by hand
 };
-// Returns `untrusted` with the reason if the release is for other devices, or is older.
+// Returns `untrusted` if the release is for other devices (reason fleet::kOtherTarget), has a lower
+// version (fleet::kLowerVersion), or was signed earlier.
 Result<void> check_succeeds(const Release& release, const Running& running);
-
-// Compares the leading numbers of two versions such as "0.10.2".
-bool is_older(std::string_view version, std::string_view other);
 
 // Reads a SHA-256 in hex. Returns `malformed` for any other text.
 Result<Hash> hash_from(std::string_view hex);

@@ -71,7 +71,6 @@ TEST(ManageProblems, RepeatedCrashesAreAProblemForADayOrUntilARestart) {
 }
 
 TEST(MixedRollout, EachDeviceTakesTheReleaseThatFitsAndTheOthersAreSkipped) {
-  const Moment now{Instant(), kEarliestPlausibleUtc};
   Plan plan;
   plan.rollouts = {{{"new", "archive/amd64=A image/pi/u-boot=I package/amd64=P"}, "fleet"},
                    {{"old", "package/arm64=Q package/amd64=R"}, "fleet"},
@@ -89,24 +88,9 @@ TEST(MixedRollout, EachDeviceTakesTheReleaseThatFitsAndTheOthersAreSkipped) {
   EXPECT_EQ(manifest(device("0.5.0", "archive/amd64")), "A");
   EXPECT_EQ(manifest(device("0.5.0", "package/arm64")), "Q");
   EXPECT_EQ(manifest(device("0.5.0", "archive/armhf")), "");
-  EXPECT_EQ(manifest(device("0.10.0", "")), "");
-  EXPECT_EQ(manifest(device("0.4.0", "", "pi")), "I");
-  EXPECT_EQ(manifest(device("0.4.0", "")), "A");
+  EXPECT_EQ(manifest(device("0.10.0", "", "pi")), "");
   EXPECT_FALSE(plan.is_superseded(plan.rollouts[1]));
   EXPECT_TRUE(plan.is_superseded(plan.rollouts[2]));
-
-  // The packages of 0.4.0 refuse the archive. That must not stop the rollout.
-  Device old = device("0.4.0", "");
-  old.hear({"update", "new", "failed",
-            "this device does not run from an image or an archive; update it as you installed it"},
-           1, now);
-  EXPECT_EQ(progress_of(plan.rollouts[0], old, now.mono).phase, Phase::skipped);
-  EXPECT_EQ(plan_rollout(plan, plan.rollouts[0], {{old.node, old}}, now).stop, "");
-  old.target = "package/amd64";  // the operator has followed the advice
-  EXPECT_TRUE(device_problems(plan, old, now).empty());
-  old.hear({"update", "new", "failed", "version 1 is older than 2; use --downgrade if you mean it"},
-           2, now);
-  EXPECT_EQ(progress_of(plan.rollouts[0], old, now.mono).phase, Phase::skipped);
 }
 
 }  // namespace
