@@ -70,7 +70,7 @@ Result<void> Device::open() {
                               .overflow = keeps ? Overflow::refuse_new : Overflow::drop_oldest,
                               .urgent = true});
     options.stream_tracks[fleet::kReports] = fleet::kReports;
-    options.capabilities = {fleet::kManagedCapability, fleet::kQuestionsCapability};
+    options.capabilities = {fleet::kManagedCapability};
     if (!config_.device_class.empty())
       options.capabilities.push_back(fleet::kClassCapability + config_.device_class);
     if (const std::string target = environment_variable("DUNLIN_TARGET"); !target.empty())

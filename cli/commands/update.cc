@@ -102,10 +102,7 @@ Result<Publisher::Published> publish(const NodeArguments& args, const UpdateArgu
                                      const std::vector<std::string>& bases) {
   DUNLIN_ASSIGN(const image::ReleaseFiles files, image::read_release_files(path));
   for (const std::string& each : bases) {
-    Result<image::ReleaseFiles> read = image::read_release_files(each);
-    // Devices with such files take no rollout, so they need no patch.
-    if (!read.ok() && read.error().reason == image::kNoSlot) continue;
-    DUNLIN_ASSIGN(image::ReleaseFiles base, std::move(read));
+    DUNLIN_ASSIGN(image::ReleaseFiles base, image::read_release_files(each));
     if (base.target == files.target) publisher.add_base(std::move(base));
   }
   DUNLIN_TRY(add_earlier_releases(args, files.target, publisher));

@@ -94,11 +94,9 @@ Result<ReleaseFiles> read_packages(const fs::path& agent, const host::WorkFolder
   std::erase_if(out.files, [](const auto& each) {
     return !each.first.starts_with("bin/") && !each.first.starts_with("lib/dunlin/");
   });
-  if (out.files.contains("bin/dunlin-agent") && out.files.contains("bin/dunlin-updater") &&
-      fs::exists(work.file("usr/lib/systemd/system/dunlin-reboot.path")))
+  if (out.files.contains("bin/dunlin-agent") && out.files.contains("bin/dunlin-updater"))
     return out;
-  return Error{Errc::malformed,
-               name + " cannot run in a slot; packages can do so from version 0.5.0 on", kNoSlot};
+  return {Errc::malformed, name + " lacks the agent or the updater"};
 }
 
 Result<ReleaseFiles> read_image(const std::string& path, const host::WorkFolder& work) {

@@ -51,8 +51,6 @@ struct ReleaseFiles {
 // dunlin-agent_*.deb together with the package dunlin beside it. Returns `invalid_argument` for
 // other names, and `malformed` for a file that is damaged or was not made by Dunlin.
 Result<ReleaseFiles> read_release_files(const std::string& path);
-// The Error::reason with which read_release_files() refuses packages of 0.4.0.
-inline constexpr const char* kNoSlot = "no_slot";
 // Replaces each folder by the files for devices below it, and leaves out the other packages.
 Result<std::vector<std::string>> find_release_files(const std::vector<std::string>& paths);
 

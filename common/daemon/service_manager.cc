@@ -18,17 +18,6 @@
 
 namespace dunlin {
 
-namespace {
-
-// The updater of an archive of 0.4.0 is systemd's main process while it tries this version as its
-// child. It does not feed the watchdog, so we do that in its name, as root may (sd_pid_notify(3)).
-bool is_tried_by_watched_parent() {
-  return !environment_variable("DUNLIN_UPDATE_STATUS").empty() &&
-         environment_variable("WATCHDOG_PID") == std::to_string(::getppid());
-}
-
-}  // namespace
-
 ServiceManager ServiceManager::from_environment() {
   return ServiceManager(environment_variable("NOTIFY_SOCKET"));
 }
@@ -44,8 +33,7 @@ std::optional<Duration> ServiceManager::watchdog_interval() {
   const auto microseconds = number_from<std::int64_t>(environment_variable("WATCHDOG_USEC"));
   if (!microseconds || *microseconds <= 0) return std::nullopt;
   const std::string pid = environment_variable("WATCHDOG_PID");
-  if (!pid.empty() && number_from<std::int64_t>(pid) != getpid() && !is_tried_by_watched_parent())
-    return std::nullopt;
+  if (!pid.empty() && number_from<std::int64_t>(pid) != getpid()) return std::nullopt;
   return Duration(*microseconds);
 }
 
@@ -73,24 +61,8 @@ Result<void> ServiceManager::notify(std::string_view state) const {
   if (fd.get() < 0) return {Errc::io, "socket: " + last_os_error()};
   const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + address_.size());
   // Send without blocking, so that an unresponsive service manager cannot hang the program.
-  iovec text{const_cast<char*>(state.data()), state.size()};
-  msghdr message{};
-  message.msg_name = &to;
-  message.msg_namelen = length;
-  message.msg_iov = &text;
-  message.msg_iovlen = 1;
-  alignas(cmsghdr) char control[CMSG_SPACE(sizeof(ucred))] = {};
-  if (state.starts_with("WATCHDOG=1") && is_tried_by_watched_parent()) {
-    message.msg_control = control;
-    message.msg_controllen = sizeof control;
-    cmsghdr* const header = CMSG_FIRSTHDR(&message);
-    header->cmsg_level = SOL_SOCKET;
-    header->cmsg_type = SCM_CREDENTIALS;
-    header->cmsg_len = CMSG_LEN(sizeof(ucred));
-    const ucred parent{::getppid(), ::getuid(), ::getgid()};
-    std::memcpy(CMSG_DATA(header), &parent, sizeof parent);
-  }
-  const ssize_t sent = ::sendmsg(fd.get(), &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+  const ssize_t sent = ::sendto(fd.get(), state.data(), state.size(), MSG_NOSIGNAL | MSG_DONTWAIT,
+                                reinterpret_cast<const sockaddr*>(&to), length);
   if (sent < 0) return {Errc::io, "notify " + address_ + ": " + last_os_error()};
   return {};
 }

@@ -10,9 +10,6 @@ namespace dunlin::fleet {
 // A question goes to the topic of the desired state. The answer goes to <cell>/answer/<device>.
 inline constexpr char kAnswerTopic[] = "answer/";
 inline constexpr std::size_t kAnswerBytesMax = 64 * 1024;
-// Every managed agent announces this. Without it, a gateway of 0.4.0 sends the agent no questions,
-// and no definitions or passwords of inputs.
-inline constexpr char kQuestionsCapability[] = "questions";
 inline constexpr Duration kTestMax = std::chrono::seconds(60);
 
 struct Question {

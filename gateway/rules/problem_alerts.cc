@@ -166,7 +166,6 @@ Notifier::Notifications ProblemAlerts::notifications_for(
     shown.value.clear();  // the table keeps the cause there, for the message about the end
     all[key] = {alert, message_of(subject, shown, last, receiver.audience), resends};
   };
-  // The key has no node, so gateways of version 0.4 do not withdraw these alerts.
   fleet::AlertKey key{receiver.channel, kProblemRule, ""};
   for (auto row = notified.lower_bound(key);
        row != notified.end() && row->first.channel == key.channel && row->first.rule == key.rule;

@@ -71,7 +71,7 @@ make_release() {
   rm -r "$from"
 }
 roll_out() {  # VERSION OPTION...
-  quietly inside dunlin rollout start "$1" --fleet --from first --from former "${@:2}"
+  quietly inside dunlin rollout start "$1" --fleet --from first "${@:2}"
   rollout=$(sed -n 's/^rollout //p' "$work/said")
 }
 
@@ -81,8 +81,6 @@ next() { echo "${version%.*}.$((${version##*.} + $1))"; }
 quietly inside sh -ec 'apt-get update && apt-get install -y ./dunlin_*.deb ./dunlin-agent_*.deb ./dunlin-gateway_*.deb
   mkdir first && cp dunlin_* dunlin-agent_* first && dunlin server && dunlin server offer first/*.tar.gz
   dunlin join "$(dunlin fleet token)" --dir /srv/by-hand --name by-hand'
-# Packages of 0.4.0 cannot run in a slot, and neither can these. A rollout takes no patch from them.
-quietly inside sh -ec "mkdir former; for each in dunlin dunlin-agent; do cp dunlin_*.deb former/\${each}_0.4.0_$architecture.deb; done"
 add_device archive bookworm
 quietly inside dunlin server offer first
 add_device bookworm bookworm

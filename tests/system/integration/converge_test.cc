@@ -185,7 +185,6 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
     json capabilities = json::array({"columns", "zstd", std::string("dunlin/") + kVersion});
     if (node["role"] == "agent") {
       capabilities.push_back("managed");
-      capabilities.push_back("questions");
       capabilities.push_back("inputs/line_protocol");
     }
     json::array_t announced = node["capabilities"];

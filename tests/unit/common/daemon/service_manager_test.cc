@@ -24,8 +24,6 @@ class Listener {
     if (address[0] == '@') at.sun_path[0] = '\0';
     fd_ = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + address.size());
-    const int on = 1;
-    ::setsockopt(fd_, SOL_SOCKET, SO_PASSCRED, &on, sizeof on);
     bound_ = ::bind(fd_, reinterpret_cast<const sockaddr*>(&at), length) == 0;
   }
   ~Listener() {
@@ -40,17 +38,6 @@ class Listener {
     const ssize_t size = ::recv(fd_, text.data(), text.size(), 0);
     text.resize(size > 0 ? static_cast<std::size_t>(size) : 0);
     return text;
-  }
-  // Returns the process in whose name the next message comes, or 0.
-  pid_t next_sender() const {
-    alignas(cmsghdr) char control[CMSG_SPACE(sizeof(ucred))] = {};
-    msghdr message{};
-    message.msg_control = control;
-    message.msg_controllen = sizeof control;
-    ucred sender{};
-    if (::recvmsg(fd_, &message, MSG_DONTWAIT) >= 0)
-      std::memcpy(&sender, CMSG_DATA(CMSG_FIRSTHDR(&message)), sizeof sender);
-    return sender.pid;
   }
 
  private:
@@ -105,25 +92,6 @@ TEST(ServiceManager, ReportsAnInvalidAddress) {
   EXPECT_EQ(ServiceManager("/" + std::string(200, 'x')).ready().error().code,
             Errc::invalid_argument);
   EXPECT_EQ(ServiceManager("/nowhere/at/all").ready().error().code, Errc::io);
-}
-
-TEST(ServiceManager, FeedsTheWatchdogOfAnUpdaterThatTriesThisVersion) {
-  const std::string address = "@dunlin-trial-" + std::to_string(::getpid());
-  const Listener listener(address);
-  const ServiceManager manager(address);
-  ::setenv("WATCHDOG_USEC", "60000000", 1);
-  ::setenv("WATCHDOG_PID", std::to_string(::getppid()).c_str(), 1);
-  EXPECT_FALSE(ServiceManager::watchdog_interval());
-  ::setenv("DUNLIN_UPDATE_STATUS", "/opt/dunlin/update-status", 1);
-  EXPECT_EQ(ServiceManager::watchdog_interval(), std::chrono::seconds(60));
-  EXPECT_TRUE(manager.stopping().ok());
-  EXPECT_EQ(listener.next_sender(), ::getpid());
-  const Result<void> fed = manager.watchdog();
-  for (const char* name : {"WATCHDOG_USEC", "WATCHDOG_PID", "DUNLIN_UPDATE_STATUS"})
-    ::unsetenv(name);
-  if (!fed.ok() && fed.error().context.ends_with(std::strerror(EPERM)))
-    GTEST_SKIP() << "only a process with CAP_SYS_ADMIN can send in the name of another";
-  EXPECT_EQ(listener.next_sender(), ::getppid());
 }
 
 TEST(ServiceManager, ReadsTheEnvironment) {
