@@ -1,11 +1,17 @@
 #include "cli/card/card_status.h"
 
 #include <algorithm>
+#include <set>
 
 #include "cli/card/card_file.h"
+#include "common/base/text/json.h"
 #include "common/base/text/text.h"
 #include "common/base/text/utf8.h"
+#include "common/client/remote_node.h"
+#include "common/fleet/desired_state.h"
 #include "common/fleet/input_states.h"
+#include "common/http/json_text.h"
+#include "gateway/server/authority/enrolment.h"
 
 namespace dunlin::card {
 
@@ -56,23 +62,26 @@ std::string wifi_trouble(const Facts& facts, bool has_address) {
          "signal, and the router's list of allowed devices.";
 }
 
-// Turns the advice of `dunlin join` into advice for somebody who has only the card.
-std::string join_trouble(std::string error) {
+// The advice of `dunlin join` does not help somebody who has only the card.
+std::string join_trouble(const Facts& facts) {
+  fleet::Settings failure = fleet::settings_from(facts.join_error);
+  if (failure["cause"].empty()) return "The device is trying to join.";
+  const std::string& reason = failure["reason"];
   const std::string new_token = " Get a new one in the console, and write it into dunlin.txt.";
-  if (error.empty()) return "The device is trying to join.";
-  if (mentions(error, "token has expired")) return "The token has expired." + new_token;
-  if (mentions(error, "token is used up")) return "The token is used up." + new_token;
-  if (mentions(error, "not know this token")) return "The token is unknown." + new_token;
-  if (mentions(error, " is taken;"))
+  if (reason == server::kTokenExpired) return "The token has expired." + new_token;
+  if (reason == server::kTokenUsedUp) return "The token is used up." + new_token;
+  if (reason == server::kTokenUnknown) return "The token is unknown." + new_token;
+  if (reason == server::kNameTaken)
     return "The name is taken. Write another name into dunlin.txt, or the token that \"Replace\" "
            "gives for that device in the console.";
-  if (const std::size_t at = error.find("not valid at "); at != error.npos)
-    return "The device's clock says " + error.substr(at + 13, 10) +
+  if (reason == client::kCertificateDates)
+    return "The device's clock says " + facts.today +
            ", when the server's certificate is not valid. Let the device reach a time server "
            "(NTP), or renew that certificate.";
-  if (const std::size_t at = error.find("with --proxy"); at != error.npos)
-    error.replace(at, 12, "in dunlin.txt");
-  return "Cannot join: " + error.substr(error.starts_with("dunlin: ") ? 8 : 0);
+  return "Cannot join: " + failure["cause"] +
+         (reason == server::kMayNeedProxy
+              ? "; check the server and its firewall, or name a proxy in dunlin.txt"
+              : "");
 }
 
 std::string broker_trouble(const daemon::Health& health) {
@@ -120,7 +129,7 @@ CardStatus card_status(const Facts& facts) {
                 "write wifi_network into dunlin.txt."
               : "The device is on Wi-Fi, but has no network address. Check the router (DHCP).");
   } else {
-    if (facts.has_token) say(join_trouble(facts.join_error));
+    if (facts.has_token) say(join_trouble(facts));
     if (member && !connected && facts.health) say(broker_trouble(*facts.health));
     if (!status.settled && !has_router)
       say(std::string("The device has no route to other networks, because ") +
@@ -138,22 +147,38 @@ CardStatus card_status(const Facts& facts) {
     say("The device records meanwhile.");
   if (!facts.clock_set && !connected) say("The clock is not set. That does not prevent joining.");
   std::string problems, failing;
+  std::set<std::string> of_agent;
   for (const fleet::InputState& input : fleet::inputs_from(facts.inputs)) {
     // Some inputs may stay quiet for ever, such as `thermal` on a board without such a sensor.
     const bool is_awaited = !input.error.empty() || !input.awaited_stream.empty();
     if (input.state != "failing" && (input.state != "waiting" || !is_awaited)) continue;
+    of_agent.insert(input.type + ": " + input.error);
     failing += "Sensor " + input.id + ": " +
                (input.error.empty() ? "waiting for the first reading" : input.error) + "\n";
   }
   // `attach` prints "TYPE: ERROR" for a sensor that the agent may report, too.
   for (const std::string& line : split_lines(facts.problems)) {
-    const std::size_t error = line.find(": ");
-    if (error == line.npos || !mentions(failing, line.substr(error) + "\n"))
-      problems += line + "\n";
+    if (!of_agent.contains(line)) problems += line + "\n";
   }
   say(problems);
   say(failing);
   return status;
+}
+
+std::string status_when_well(const Facts& facts) {
+  Facts well;
+  well.fleet = facts.fleet;
+  well.name = facts.name;
+  well.health = daemon::Health{.store_writable = true, .member = true, .hears_gateway = true};
+  return facts.name.empty() ? "" : card_status(well).text;
+}
+
+std::string join_failure_text(const Error& error) {
+  std::string cause = error.reason == server::kMayNeedProxy
+                          ? text_of(parse_json(error.payload), "cause")
+                          : error.context;
+  std::ranges::replace(cause, '\n', ' ');
+  return fleet::settings_text({{"reason", error.reason}, {"cause", cause}});
 }
 
 }  // namespace dunlin::card

@@ -15,6 +15,7 @@
 #include "common/base/check.h"
 #include "common/base/os/files.h"
 #include "common/base/time/wall_clock.h"
+#include "gateway/server/authority/enrolment.h"
 
 namespace dunlin::cli {
 
@@ -81,7 +82,8 @@ card::Facts facts_of_device(const card::Folders& folders) {
   for (const char* const name : {"/mistakes", "/problems", "/unsaved", "/unattached"})
     facts.problems += content(folders.run + name);
   const std::string wanted = content(folders.run + "/name");
-  facts.clock_set = utc_text(utc_now()) > "2000";
+  facts.today = utc_text(utc_now()).substr(0, 10);
+  facts.clock_set = facts.today > "2000";
 
   const AsAgentUser user;
   if (const auto stored = security::load_membership(folders.data); stored.ok() && *stored) {
@@ -101,17 +103,32 @@ card::Facts facts_of_device(const card::Folders& folders) {
   return facts;
 }
 
+int run_card_join(const std::string& name, const std::string& data_dir) {
+  const Result<void> joined = join_once(name, data_dir);
+  if (joined.ok()) return 0;
+  std::fputs(card::join_failure_text(joined.error()).c_str(), stdout);
+  const std::string& reason = joined.error().reason;
+  return reason == server::kOtherFleet || reason == server::kKeyRevoked ? 3 : 1;
+}
+
 }  // namespace
 
 Result<int> run_card_command(const std::vector<std::string>& words) {
+  if (words.size() == 3 && words[0] == "join" && !words[1].empty())
+    return run_card_join(words[1], words[2]);
   const card::Folders folders;
   const Error usage{Errc::invalid_argument, "only the scripts of an image use this command"};
   if (words.empty() || ::geteuid() != 0 || ::access((folders.run + "/slot").c_str(), F_OK) != 0)
     return usage;
   if (words[0] == "status") {
-    const card::CardStatus status = card::card_status(facts_of_device(folders));
+    const card::Facts facts = facts_of_device(folders);
+    const card::CardStatus status = card::card_status(facts);
     std::fputs(status.text.c_str(), stdout);
-    return status.settled ? 0 : 1;
+    return status.settled ? 0 : facts.health ? 1 : 3;
+  }
+  if (words[0] == "well") {
+    std::fputs(card::status_when_well(facts_of_device(folders)).c_str(), stdout);
+    return 0;
   }
   DUNLIN_TRY(words[0] == "read"           ? card::read_card(folders, errors_of_image_config)
              : words[0] == "forget-token" ? card::forget_token(folders)

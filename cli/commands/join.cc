@@ -13,6 +13,7 @@
 #include <set>
 
 #include "cli/client/client.h"
+#include "cli/commands/card.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/terminal.h"
 #include "common/base/check.h"
@@ -518,6 +519,15 @@ Result<int> run_renew(const RenewOptions& args) {
 }
 
 }  // namespace
+
+Result<void> join_once(const std::string& name, const std::string& data_dir) {
+  JoinOptions args;
+  args.name = name;
+  args.data_dir = data_dir;
+  args.timeout = "0s";
+  DUNLIN_TRY(Joining(args).run());
+  return {};
+}
 
 void add_enrol_commands(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<JoinOptions>();

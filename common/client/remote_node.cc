@@ -27,7 +27,8 @@ Error failed_handshake(long verdict) {
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return {Errc::untrusted,
               "its certificate is not valid at " + utc_text(utc_now()) +
-                  "; set this machine's clock, or renew the gateway's certificate"};
+                  "; set this machine's clock, or renew the gateway's certificate",
+              kCertificateDates};
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
       return {Errc::untrusted,

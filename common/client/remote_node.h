@@ -17,6 +17,8 @@ namespace dunlin::client {
 
 // The reason of the error if a server fails PublicAuthorities or PinnedKey.
 inline constexpr const char* kUnknownServer = "unknown_server";
+// The reason if a FleetGateway's certificate is not valid by this machine's clock.
+inline constexpr const char* kCertificateDates = "certificate_dates";
 
 // A node that we reach over HTTP or HTTPS, with one connection for each request. For one
 // thread.

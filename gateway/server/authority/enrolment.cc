@@ -89,9 +89,14 @@ Result<Certificate> fetch_authority(const std::string& gateway, const NodeId& au
 // The reason of an error that the right gateway has answered. Its other addresses would not help.
 constexpr const char* kGatewayAnswered = "gateway_answered";
 
+// Returns whether a code of the gateway becomes the reason of our error.
+bool is_named_refusal(const std::string& code) {
+  return code == kNameTaken || code == kHasReadings || code == kTokenUnknown ||
+         code == kTokenExpired || code == kTokenUsedUp || code == kKeyRevoked;
+}
+
 bool is_answer(const Error& error) {
-  return error.reason == kGatewayAnswered || error.reason == kNameTaken ||
-         error.reason == kHasReadings;
+  return error.reason == kGatewayAnswered || is_named_refusal(error.reason);
 }
 
 Error refusal_of_gateway(const GatewayCall::Answer& answer) {
@@ -100,8 +105,7 @@ Error refusal_of_gateway(const GatewayCall::Answer& answer) {
   const bool passing = answer.status == 408 || answer.status == 429 || answer.status >= 500;
   return {passing ? Errc::not_connected : Errc::untrusted,
           text_of(problem, "detail") + " (HTTP " + std::to_string(answer.status) + " " + code + ")",
-          code == kNameTaken                   ? kNameTaken
-          : code == kHasReadings               ? kHasReadings
+          is_named_refusal(code)               ? code
           : code == "first_server_not_reached" ? ""
                                                : kGatewayAnswered};
 }
@@ -170,6 +174,7 @@ Result<Membership> try_each(const std::vector<std::string>& gateways,
     Result<Membership> done = attempt(gateway);
     if (done.ok() || is_answer(done.error())) return done;
     if (done.error().code != Errc::not_connected) all.code = done.error().code;
+    if (done.error().reason == client::kCertificateDates) all.reason = client::kCertificateDates;
     all.context += (all.context.empty() ? "" : "; ") + done.error().context;
   }
   return all;
@@ -193,8 +198,11 @@ Result<Membership> ask_any(const security::Token& token, const std::string& body
   Result<Membership> joined = try_each(token.gateways, attempt);
   if (joined.ok() || is_answer(joined.error())) return joined;
   Error all = joined.error();
-  if (all.code == Errc::not_connected && proxies.https_proxy.empty())
+  if (all.code == Errc::not_connected && proxies.https_proxy.empty()) {
+    all.reason = kMayNeedProxy;
+    all.payload = json{{"cause", all.context}}.dump(-1, ' ', false, json::error_handler_t::replace);
     all.context += "; check the server and its firewall, or name a proxy with --proxy";
+  }
   return all;
 }
 
@@ -254,9 +262,11 @@ Result<Membership> enrol(const security::Token& token, const std::string& data_d
   const bool member = there.ok() && *there && (*there)->authority.node() == token.authority;
   const bool valid = member && !applicant.copy && (*there)->certificate.validity().until >= now;
   if (!member && there.ok() && *there)
-    return {Errc::exists,
-            "this node is a member of another fleet, " + (*there)->authority.common_name() +
-                "; to leave it, stop the node and move the contents of its data directory away"};
+    return Error{
+        Errc::exists,
+        "this node is a member of another fleet, " + (*there)->authority.common_name() +
+            "; to leave it, stop the node and move the contents of its data directory away",
+        kOtherFleet};
   DUNLIN_TRY(make_socket_folder(data_dir));
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key,
                 NodeKey::load_or_create(security::key_file(data_dir)));

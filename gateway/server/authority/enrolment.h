@@ -36,6 +36,15 @@ Result<security::Membership> read_answer(std::string_view body,
 inline constexpr const char* kNameTaken = "name_taken";
 // The reason if the token replaces a device, but Applicant::has_readings is set.
 inline constexpr const char* kHasReadings = "has_readings";
+// Further reasons: the authority has refused the token or the node's key, or the node is a member
+// of another fleet. client::kCertificateDates also occurs.
+inline constexpr const char* kTokenUnknown = "token_unknown";
+inline constexpr const char* kTokenExpired = "token_expired";
+inline constexpr const char* kTokenUsedUp = "token_used_up";
+inline constexpr const char* kKeyRevoked = "revoked";
+inline constexpr const char* kOtherFleet = "other_fleet";
+// The reason if no server answers and no proxy is set. The payload has the `cause` without advice.
+inline constexpr const char* kMayNeedProxy = "may_need_proxy";
 
 // What a node asks for when it enrols.
 struct Applicant {

@@ -272,13 +272,24 @@ TEST(CardStatusText, NamesTheFirstObstacle) {
   EXPECT_THAT(after(facts.routes, facts.routes + "w\t0002000A\t00000000\t\n"),
               HasSubstr("no route"));
   EXPECT_THAT(after(facts.routes, facts.routes + "w\t00000000\t\n"), Not(HasSubstr("no route")));
-  EXPECT_THAT(after(facts.join_error, "not valid at 2090-01-01T10:00:00Z"),
-              AllOf(HasSubstr("clock says 2090-01-01"), Not(HasSubstr("10:00"))));
+  const auto after_failure = [&](const std::string& reason, const std::string& words) {
+    return after(facts.join_error, join_failure_text({Errc::untrusted, words, reason}));
+  };
+  facts.today = "2090-01-01";
+  EXPECT_THAT(after_failure("certificate_dates", "no"), HasSubstr("clock says 2090-01-01"));
+  EXPECT_THAT(after_failure("token_used_up", "no"), HasSubstr("The token is used up."));
+  EXPECT_THAT(after_failure("", "the token has expired\nreason=name_taken"),
+              HasSubstr("Cannot join: the token has expired reason=name_taken\n"));
   facts.has_token = false;
   facts.fleet = "coast";
   facts.health->member = facts.health->hears_gateway = true;
   EXPECT_EQ(after(facts.name, "pond"),
             "Joined the fleet coast as pond.\nConnected to the gateway.\n");
+  EXPECT_EQ(status_when_well(facts), card_status(facts).text);
+  Facts refused = facts;
+  refused.health =
+      daemon::Health{.broker_reason = "no", .member = true, .certificate_refused = true};
+  EXPECT_THAT(card_status(refused).text, HasSubstr("write a new token"));
   EXPECT_THAT(after(facts.wifi_event, ""), AllOf(HasSubstr("adapter"), Not(HasSubstr("cable"))));
   EXPECT_THAT(after(facts.waiting, "A copy\x1b."), HasSubstr("Not joined.\nA copy .\n"));
 }
