@@ -26,6 +26,8 @@ namespace dunlin::storage {
 
 namespace {
 
+// The reason if SQLite cannot open the file. Only this error of open_file() names the file.
+constexpr char kNotOpened[] = "not_opened";
 // Files above this size skip the full integrity check, which would delay start-up too much. Log
 // states and the newest segments are still read at every start.
 constexpr std::int64_t kFullCheckBytesMax = 256 * 1024 * 1024;
@@ -81,7 +83,7 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
 
 // Runs the steps of the schema that the file lacks. Returns an error if the file is incompatible.
 Result<void> migrate(Connection& db, const LogStore::Options& options) {
-  DUNLIN_ASSIGN(const std::int64_t version, read_version(db, options.path, kLogFormat));
+  DUNLIN_ASSIGN(const std::int64_t version, read_version(db, "the file", kLogFormat));
   const auto steps = schema_steps(options.history);
   const std::size_t done = version == 0 ? 0 : schema_steps(version == kLogFormat.newest).size();
   if (done >= steps.size()) return {};
@@ -211,8 +213,10 @@ void LogStore::free_room(const std::string& path) {
 }
 
 Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node) {
-  DUNLIN_ASSIGN(Connection db,
-                Connection::open(options.path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
+  Result<Connection> opened =
+      Connection::open(options.path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);
+  if (!opened.ok()) return Error{opened.error().code, opened.error().context, kNotOpened};
+  Connection& db = *opened;
   // Disable the checkpoint on close, which would modify a file that may be damaged.
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
   DUNLIN_TRY(configure(db, options));
@@ -284,7 +288,7 @@ Result<LogStore> LogStore::open(const Options& options, const NodeId& node, Veri
     DUNLIN_ASSIGN(report.set_aside, swap_in_salvaged(options.path));
     store = open_file(options, node);
   }
-  if (!store.ok() && store.error().context.find(options.path) == std::string::npos)
+  if (!store.ok() && store.error().reason != kNotOpened)
     return {store.error().code, options.path + ": " + store.error().context};
   if (store.ok()) std::filesystem::remove(options.path + kSuspect, ignored);
   if (salvage != nullptr && !report.set_aside.empty()) *salvage = report;
