@@ -106,8 +106,12 @@ Result<int> print_configuration(const NodeArguments& args) {
   }
   const Instant deadline = steady_now() + std::chrono::seconds(30);
   do {
-    DUNLIN_ASSIGN(const SqlResult table, ask_gateway(args, path));
+    DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, path));
     if (table.rows.empty()) continue;
+    constexpr std::size_t kShownColumns = 3;  // `source` names the scope, too
+    table.columns.resize(kShownColumns);
+    table.types.resize(std::min(table.types.size(), kShownColumns));
+    for (SqlValues& row : table.rows) row.resize(kShownColumns);
     DUNLIN_TRY(print_devices(table, args.format));
     return kOk;
   } while (steady_now() < deadline && !output_ended(200));

@@ -69,7 +69,8 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
     return "; put such a name into brackets, like [bed-room]";
   if (error.reason == query::kNoSuchColumn && has_pattern(sql, "\""))
     return "; double quotes mean the exact name of a column, and a text needs single quotes";
-  if (error.reason == query::kNoSuchColumn && has_pattern(error.context, R"([ .]name\b)") &&
+  if (error.reason == query::kNoSuchColumn &&
+      has_pattern(text_of(parse_json(error.payload), "name"), R"((^|[.])name\b)") &&
       reads_readings(sql, node))
     return "; a device's name is in the column device, and `dunlin stream list` lists the tags and "
            "fields";

@@ -205,6 +205,7 @@ std::string Completeness::to_json() const {
               {"gaps", std::move(listed)},
               {"withheld", withheld_json(read_set_.withheld)},
               {"expired", read_set_.expired},
+              {"hourly_warning", read_set_.hourly_warning()},
               {"coded_warnings", query::coded_warnings_json(warnings())},
               {"warnings", query::warning_texts_json(read_set_.warnings())},
               {"note", note()},

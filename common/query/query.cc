@@ -163,16 +163,17 @@ Error statement_error(sqlite3* db) {
   }
 
   // SQLite gives all the following errors one code, so only its own words tell them apart.
-  constexpr std::string_view kNoTable = "no such table: ";
+  constexpr std::string_view kNoTable = "no such table: ", kNoColumn = "no such column: ";
   const std::string_view message = sqlite3_errmsg(db);
   error.context = message;
-  if (message.starts_with(kNoTable)) {
-    error.reason = kNoSuchTable;
+  for (const auto& [words, reason] :
+       {std::pair(kNoTable, kNoSuchTable), {kNoColumn, kNoSuchColumn}}) {
+    if (!message.starts_with(words)) continue;
+    error.reason = reason;
     // The name comes from the user, and dump() would throw if it were not UTF-8.
-    const nlohmann::json payload{{"name", message.substr(kNoTable.size())}};
+    const nlohmann::json payload{{"name", message.substr(words.size())}};
     error.payload = payload.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   }
-  if (message.starts_with("no such column")) error.reason = kNoSuchColumn;
   if (message.ends_with("syntax error")) error.reason = kSyntaxError;
   return error;
 }

@@ -26,7 +26,7 @@ struct ReadSet;
 
 namespace dunlin::query {
 
-// Reasons of `invalid_argument` for a query. The payload of kNoSuchTable has the member `name`.
+// Reasons of `invalid_argument` for a query. The first two have a payload with the member `name`.
 inline constexpr const char* kNoSuchTable = "no_such_table";
 inline constexpr const char* kNoSuchColumn = "no_such_column";
 inline constexpr const char* kSyntaxError = "syntax_error";

@@ -1635,6 +1635,7 @@ components:
         gaps: {type: array, items: {type: object}}
         withheld: {type: object, nullable: true}
         expired: {type: boolean}
+        hourly_warning: {type: string}
         coded_warnings:
           type: array
           items:

@@ -25,7 +25,8 @@ interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean; ra
 export class Refusal extends Error {
   constructor(readonly status: number, readonly code: string, detail: string,
     readonly reason = "", readonly writers?: string[],
-    readonly errors?: { key: string; message: string }[]) {
+    readonly errors?: { key: string; message: string }[],
+    readonly missing?: string) {  // the name of a table or column that does not exist
     super(detail);
   }
 }
@@ -99,7 +100,7 @@ export async function request<Answer>(
     }
     if (answer.code !== "busy" || attempt === 3) {
       throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`,
-        answer.reason, answer.writers, answer.errors);
+        answer.reason, answer.writers, answer.errors, answer.name);
     }
     await new Promise(resume => setTimeout(resume, 1000));
   }

@@ -25,7 +25,7 @@ export interface View { aggregate?: string; period?: string; bytesMax?: number; 
 export type Range = [from: number, to: number];
 // What a node says about readings that it lacks. A complete answer may have a note, too.
 interface Completeness {
-  note: string; may_change_from_us: number | null; warnings: string[];
+  note: string; may_change_from_us: number | null; warnings: string[]; hourly_warning: string;
   withheld?: { summarised: Record<string, string>; lacking: Record<string, string> } | null;
 }
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
@@ -200,7 +200,7 @@ export class Series {
         ["stream", selection.stream], ["from", `${Math.floor(from)}000`],
         ["to", `${Math.ceil(to)}000`], ...selection.nodes.map(node => ["device", node])])}`);
     }
-    const hourly = completeness?.warnings.find(each => each.includes("one point stands for"));
+    const hourly = completeness?.hourly_warning;
     this.hourly = Boolean(hourly);
     this.note = withLocalTimes(completeness?.note.replace(hourly ?? "", "").trim());
     this.changesFrom = Number(completeness?.may_change_from_us ?? Infinity) / 1000;

@@ -16,7 +16,7 @@ Result<SqlResult> configuration_of(const FleetView& view, const NodeId& id) {
   if (device.up && !device.managed)
     return {Errc::invalid_argument,
             "the device runs no dunlin-agent, or its configuration disables [manage]"};
-  SqlResult out{{"key", "value", "source"}, {}};
+  SqlResult out{{"key", "value", "source", "scope"}, {}};
   const fleet::Report* const report = device.configuration();
   if (report == nullptr) {
     for (const fleet::Command& command : view.plan.desired_for(device, utc_now()).commands) {
@@ -32,14 +32,16 @@ Result<SqlResult> configuration_of(const FleetView& view, const NodeId& id) {
   std::map<std::string, std::string> scopes = view.plan.scopes_of_settings(device);
   fleet::Settings wanted = view.plan.desired_for(device, utc_now()).settings;
   for (config::Document::Value& value : document.values()) {
+    std::string scope;
     if (value.source.starts_with(config::kSettingSource)) {
       std::string key = value.source.substr(config::kSettingSource.size());
       if (!running.contains(key))
         key = key.substr(0, key.find('.', sizeof "input"));  // a definition
       const bool is_wanted = running.contains(key) && wanted[key] == running.at(key);
-      value.source = is_wanted ? "setting for " + scopes[key] : "setting";
+      if (is_wanted) scope = scopes[key];
+      value.source = is_wanted ? "setting for " + scope : "setting";
     }
-    out.rows.push_back({value.key, fleet::shown_setting(value.text), value.source});
+    out.rows.push_back({value.key, fleet::shown_setting(value.text), value.source, scope});
   }
   return out;
 }

@@ -74,8 +74,9 @@ void describe_metadata(const WrittenRow& row, TimelineEntry& out) {
   for (const char* const column : {"label", "unit", "kind", "states", "position"}) {
     if (row.deleted || row.text(column).empty()) continue;
     std::string said = column + (" " + row.text(column));
-    if (row.text("field").empty() && said.starts_with("unit")) said = "room " + row.text(column);
-    if (row.text("field").empty() && said.starts_with("states")) {
+    if (row.text("field").empty() && std::string_view(column) == "unit")
+      said = "room " + row.text(column);
+    if (row.text("field").empty() && std::string_view(column) == "states") {
       const auto states = series::states_from_json(row.text(column));
       said = states && series::Metadata::is_retired(*states) ? "retired" : "in service";
     }

@@ -57,13 +57,23 @@ std::string advice_for(const ReadSet::Lack& lack) {
          "('1h') in SQL, GROUP BY time(1h) in InfluxQL, or --every 1h in an export.";
 }
 
+constexpr char kOnlyHourly[] =
+    "Retention has left only hourly rollups, so one point stands for a whole hour. "
+    "Shorter buckets and ranges cannot divide the expired hours of";
+
+std::string with_examples(const std::string& sentence, const std::set<std::string>& examples) {
+  return sentence + " " + listed_examples(examples) + ".";
+}
+
 }  // namespace
 
 void warn_of_hourly(ReadSet& read_set, const std::string& stream) {
-  read_set.warn(Warning::Code::approximate,
-                "Retention has left only hourly rollups, so one point stands for a whole hour. "
-                "Shorter buckets and ranges cannot divide the expired hours of",
-                stream);
+  read_set.warn(Warning::Code::approximate, kOnlyHourly, stream);
+}
+
+std::string ReadSet::hourly_warning() const {
+  const auto found = findings_.find(kOnlyHourly);
+  return found == findings_.end() ? "" : with_examples(found->first, found->second.examples);
 }
 
 void ReadSet::add_gap(const storage::Gap& gap, const std::string& stream,
@@ -125,7 +135,7 @@ Warnings ReadSet::warnings() const {
                          listed_examples(mixed) + ". Select the times or devices of one unit.");
   }
   for (const auto& [sentence, finding] : findings_)
-    add(finding.code, sentence + " " + listed_examples(finding.examples) + ".");
+    add(finding.code, with_examples(sentence, finding.examples));
   return all;
 }
 

@@ -81,6 +81,8 @@ struct ReadSet {
   void add_unit(const std::string& field, const std::string& unit);
   // Returns all warnings of the scans. Every route must pass them on.
   Warnings warnings() const;
+  // Returns the text of the one among them that warn_of_hourly() has added, or "".
+  std::string hourly_warning() const;
 
   bool empty() const { return time_min > time_max; }
 

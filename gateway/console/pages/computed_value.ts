@@ -60,7 +60,7 @@ async function recentOfQuery(query: string, signal?: AbortSignal) {
   const window = windowOf();
   const rows = await queryRows(`SELECT * FROM (\n${bare(query)}\n) WHERE time BETWEEN :from AND :to`,
     true, window, signal).catch((error: Refusal) => {
-    const lacksTime = error.message === "no such column: time";
+    const lacksTime = error.reason === "no_such_column" && error.missing === "time";
     throw lacksTime ? new Error("The query needs a column called time.") : error;
   });
   if (rows.columns.length < 2) throw new Error("The query needs a column with numbers.");

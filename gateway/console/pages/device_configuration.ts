@@ -8,12 +8,10 @@ import { scopeText } from "./device_scopes";
 import { changeSetting } from "./device_settings";
 
 // A row of GET /v1/configuration.
-interface Value { key: string; value: string; source: string }
+interface Value { key: string; value: string; source: string; scope: string }
 
 const SETTABLE = /^(track|stream|storage|archive|log|broker|link)\./;
 const HIDDEN = "***";
-
-const scopeOf = (value: Value) => /^setting for (.+)/.exec(value.source)?.[1] ?? "";
 
 // Loads the keys only once the user opens the list, because the device may have to send them.
 export function wholeConfiguration(page: Page, id: string, open: boolean) {
@@ -25,10 +23,10 @@ export function wholeConfiguration(page: Page, id: string, open: boolean) {
 
   const row = (each: Value) => [
     h("b", { class: "wrap" }, each.key), h("code", { class: "wrap" }, each.value),
-    h("span", { class: "wrap" }, scopeOf(each) ? scopeText(scopeOf(each)) : each.source),
+    h("span", { class: "wrap" }, each.scope ? scopeText(each.scope) : each.source),
     ...actions.map(() => SETTABLE.test(each.key) && !each.value.includes(HIDDEN) && button("Change",
       () => page.attempt("change",
-        () => changeSetting([id], { key: each.key, wanted: each.value, scope: scopeOf(each) })),
+        () => changeSetting([id], { key: each.key, wanted: each.value, scope: each.scope })),
       { "aria-label": `Change ${each.key}` })),
   ];
 
