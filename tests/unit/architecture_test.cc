@@ -1,7 +1,7 @@
 // Checks project conventions: allowed includes between folders, and APIs banned from deterministic
 // code. tests/lint/style warns of long files and functions.
 //
-// check: medium -- Architecture.TheCoreIsDeterministic
+// check: medium -- Architecture.TheCoreIsDeterministic House.NoCode*
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -36,13 +36,13 @@ std::string folder_of(const std::string& path) {
 
 const std::vector<std::string> kProduct = {"common", "library", "agent", "cli", "gateway"};
 
-std::vector<Source> sources() {
+std::vector<Source> sources(const std::vector<std::string>& tops = kProduct,
+                            const std::set<std::string>& extensions = {".h", ".cc"}) {
   const fs::path root = DUNLIN_SOURCE_DIR;
   std::vector<Source> all;
-  for (const std::string& top : kProduct) {
+  for (const std::string& top : tops) {
     for (const auto& entry : fs::recursive_directory_iterator(root / top)) {
-      const std::string extension = entry.path().extension().string();
-      if (extension != ".h" && extension != ".cc") continue;
+      if (!entry.is_regular_file() || !extensions.contains(entry.path().extension())) continue;
       Source source{fs::relative(entry.path(), root).generic_string(), {}, {}};
       source.folder = folder_of(source.path);
       std::ifstream in(entry.path());
@@ -204,22 +204,117 @@ TEST(Architecture, OneFunctionParsesJson) {
 
 // ---- errors ----
 
+// A way to search in a text for people. The name of the text gives it away, or the words sought.
+struct ProseSearch {
+  std::vector<std::string> hints;  // the line has one of these; std::regex is slow
+  std::regex pattern;
+};
+
+std::vector<ProseSearch> prose_searches() {
+  const std::vector<std::string> names = {"context", "message", "error", "detail",  "cause",
+                                          "advice",  "why",     "said",  "warning", "_reason"};
+  std::string prose;
+  for (const std::string& name : names) prose += (prose.empty() ? "(" : "|") + name;
+  prose += R"()(\(\))?)";
+  const std::string search =
+      R"((r?find\w*|starts_?[wW]ith|ends_?[wW]ith|contains|compare|includes|indexOf|match)\()";
+  const std::string words = R"(["'`][^"'`]*[a-z]{2} [a-z]{2})";
+  const std::vector<std::string> calls = {"find",      "ith(",     "contains(", "compare(",
+                                          "includes(", "indexOf(", "match("};
+  std::vector<std::string> arguments;
+  for (const std::string& name : names)
+    arguments.insert(arguments.end(), {name + ", \"", name + ", R\""});
+  return {
+      {calls, std::regex(prose + R"(\??(\.|->))" + search)},
+      {calls, std::regex(search + words)},
+      {arguments, std::regex(R"((if \(|!|&& |\|\| |^ *\()\w+\([\w.>-]*)" + prose + R"(, R?")")},
+      {{"== \"", "!= \""},
+       std::regex(prose + R"( *[!=]==? *"[^"]* )" + R"(|context *[!=]= *"[^"])")},
+      {{"grep"}, std::regex(R"(grep( -\w+)* )" + words)},
+      {{"*\""}, std::regex(R"([ ,]\*)" + words)},
+      {{"\" in ", "\" not in "}, std::regex(R"((if|and|or) )" + words + R"([^"]*" (not )?in )")}};
+}
+
+// Takes a line of C++, TypeScript, Python or shell.
+bool reads_prose(const std::string& line) {
+  static const std::vector<ProseSearch> kSearches = prose_searches();
+  const std::size_t begin = line.find_first_not_of(' ');
+  if (begin == std::string::npos || line[begin] == '#' || line.compare(begin, 2, "//") == 0)
+    return false;
+  const auto has = [&](const std::string& hint) { return line.find(hint) != std::string::npos; };
+  return std::ranges::any_of(kSearches, [&](const ProseSearch& each) {
+    return std::ranges::any_of(each.hints, has) && std::regex_search(line, each.pattern);
+  });
+}
+
+TEST(House, TheRuleAgainstReadingProseDetectsItsExamples) {
+  for (
+      const char* const line :
+      {R"(if (done.error().context.find("full") != npos))",
+       R"(const std::size_t list = cause.find(": ");)",
+       R"(if (said.starts_with(kWouldNotStart)) return said;)",
+       R"(if (error.ends_with("register: unknown key")) return "[[input]] register: unknown key";)",
+       R"(if (mentions(error, "token has expired")) return "The token has expired." + new_token;)",
+       R"(if (ended.state == "done" || ended.detail.starts_with("killed by signal")) return {};)",
+       R"(return each.find("another [[input]] has it") != each.npos;)",
+       R"(const lacksTime = error.message === "no such column: time";)",
+       R"(grep -q 'member of another fleet' $run/join-error || return)",
+       R"(case $1 in '' | *"The agent does not run"*) ;;)", R"(if "is full" in str(error):)"})
+    EXPECT_TRUE(reads_prose(line)) << line;
+  for (const char* const line :
+       {R"(if (error.reason == "token_expired") return "The token has expired.";)",
+        R"(if (key.starts_with("input.")) errors.find(key);)", R"(// error.find("two words"))"})
+    EXPECT_FALSE(reads_prose(line)) << line;
+}
+
+// The lines that may search in words, by their file and a part of the line.
+const std::vector<std::pair<std::string, std::string>> kReadsOtherTexts = {
+    // The messages and formats of other programs, which have no codes.
+    {"card/card.cc", "existing string"},  // toml++
+    {"card/card.cc", "Error while parsing"},
+    {"card/card.cc", "redefine"},
+    {"image/packages.cc", " link to "},  // tar
+    {"query/query.cc", "message."},      // SQLite
+    {"tables/write.cc", "no such table"},
+    {"file_version.cc", "SQLite format 3"},
+    {"page_file.cc", "SQLite format 3"},
+    {"dunlin/clock", "ntpd.log"},
+    {"dunlin/data", "does not describe a valid"},  // e2fsck
+    {"consensus/etcd.cc", "message.find(words)"},
+    {"prometheus/prometheus.cc", "too old"},
+    {"broker/access_list.cc", "\"topic "},  // mosquitto
+    {"setup/server.cc", "said->"},          // AppArmor
+    {"setup/install.sh", "/etc/inittab"},
+    // Statements of users.
+    {"auth/guard.cc", "create database"},
+    {"sql/operands.cc", "start of"},
+    {"condition_parser.cc", " missing for "},
+    // These edit a message before it is shown: they hide secrets, or fill in a name or a full stop.
+    {"recent_writers.cc", "kTokenPrefix"},
+    {"config/outline.cc", "find(secret"},
+    {"status/problems.cc", "kPlaceholder"},
+    {"table_grants/feature.cc", "kPlaceholder"},
+    {"problem_alerts.cc", "ends_with('.')"},
+};
+
 TEST(House, NoCodeDecidesByTheTextOfAnError) {
-  const std::regex inspects(
-      R"(((\.|->)context|\.message\(\))(\.(r?find\w*|starts_with|ends_with|contains|compare)\(| *[!=]= *"))");
-  EXPECT_TRUE(std::regex_search(R"(if (done.error().context.find("full") != npos))", inspects));
-  for (const Source& source : sources()) {
+  std::vector<std::string> tops = kProduct;
+  tops.emplace_back("firmware-profiles/base/root/usr/lib/dunlin");
+  std::set<std::pair<std::string, std::string>> unused(kReadsOtherTexts.begin(),
+                                                       kReadsOtherTexts.end());
+  for (const Source& source : sources(tops, {".h", ".cc", ".ts", ".py", ".sh", ""})) {
     for (std::size_t i = 0; i < source.lines.size(); ++i) {
       const std::string& line = source.lines[i];
-      // This line only keeps a message from naming its file twice.
-      if (source.path == "common/storage/logs/open.cc" &&
-          line.find("find(options.path)") != line.npos)
-        continue;
-      if (line.find("context") == line.npos && line.find("message()") == line.npos) continue;
-      EXPECT_FALSE(std::regex_search(line, inspects))
-          << source.path << ":" << i + 1 << ": give the error a reason, and compare that";
+      if (!reads_prose(line)) continue;
+      const auto allowed = std::ranges::find_if(kReadsOtherTexts, [&](const auto& each) {
+        return source.path.ends_with(each.first) && line.find(each.second) != line.npos;
+      });
+      if (allowed != kReadsOtherTexts.end()) unused.erase(*allowed);
+      EXPECT_TRUE(allowed != kReadsOtherTexts.end())
+          << source.path << ":" << i + 1 << ": give the error a reason, and compare that: " << line;
     }
   }
+  EXPECT_TRUE(unused.empty()) << "needless exceptions: " << testing::PrintToString(unused);
 }
 
 // ---- the deterministic core ----
