@@ -1,5 +1,6 @@
 #include "cli/image/inspect.h"
 
+#include <algorithm>
 #include <filesystem>
 
 #include "agent/updater/boot_files.h"
