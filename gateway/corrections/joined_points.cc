@@ -47,9 +47,9 @@ bool JoinedPoints::has_other_source(const Sources& sources, std::uint64_t own, T
   });
 }
 
-bool JoinedPoints::add_hour(const Chunk& chunk, const Tags& before, const Tags& after,
+bool JoinedPoints::add_hour(const Chunk& chunk, const TaggedHours& series, const Tags& after,
                             const RolledHour& hour) {
-  const std::uint64_t source = series_hash(chunk.shape->stream->name, before);
+  const std::uint64_t source = series_hash(chunk.shape->stream->name, series.tags);
   const std::uint64_t target = target_of(*chunk.log, *chunk.shape, after);
   const TimeSpan times = hour.times();
   point_times_.extend(times);

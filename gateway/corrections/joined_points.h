@@ -18,9 +18,10 @@ class JoinedPoints {
   // `correction` must outlive this.
   explicit JoinedPoints(const Correction& correction) : correction_(correction) {}
 
-  // Notes an hour of points, with its tags before and after the correction. Returns whether it gets
+  // Notes an hour of a series of points, whose tags become `after`. Returns whether it gets
   // among the hours of another series that were noted before.
-  bool add_hour(const Chunk& chunk, const Tags& before, const Tags& after, const RolledHour& hour);
+  bool add_hour(const Chunk& chunk, const TaggedHours& series, const Tags& after,
+                const RolledHour& hour);
   bool has_hours() const { return !points_.empty(); }
   // Finds the raw points that would get among the noted hours of another series, and so become
   // late. Extends `hours` by theirs.

@@ -21,7 +21,7 @@ bool RollupCheck::concerns_rollups(const Catalog::Log& log) const {
 }
 
 Result<void> RollupCheck::add_stream(const DryRun& run, ScanFilter filter, Preview& preview) {
-  const std::string stream = *filter.wanted.stream;
+  const std::string stream = filter.wanted.stream.value_or("");
   if (!run.context.catalog->streams().contains(stream)) return {};
   unchecked_.insert(stream);
   if (run.context.expired()) return {};
@@ -39,7 +39,7 @@ Result<void> RollupCheck::add_stream(const DryRun& run, ScanFilter filter, Previ
     const auto take = [&](Reach reached, const Tags& tags, const RolledHours::value_type& hour) {
       preview.summarised_hours += reached == Reach::all ? 1 : 0;
       if (joins && !tag_value(tags, kDatabaseTag).empty() &&
-          points_.add_hour(chunk, each.tags, tags, hour.second))
+          points_.add_hour(chunk, each, tags, hour.second))
         reached = Reach::some;
       if (reached == Reach::some) inexact_.extend({hour.first, hour.first + kHourMicros - 1});
     };
@@ -93,7 +93,7 @@ Result<void> RollupCheck::check_raw_points(const DryRun& run) {
     if (!points_.has_hours() || (joined_.size() == 1 && !correction_.sets_tags())) break;
     const Result<void> met = points_.meet_raw_points(run, filter, inexact_);
     if (!met.ok() && met.error().code != Errc::timeout) return met;
-    if (!met.ok()) unchecked_.insert(*filter.wanted.stream);
+    if (!met.ok()) unchecked_.insert(filter.wanted.stream.value_or(""));
   }
   return {};
 }

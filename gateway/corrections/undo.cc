@@ -126,8 +126,9 @@ const Correction* dependent_of(const Correction& correction, const Corrections& 
   for (const Correction::Assignment& each : correction.set)
     columns.insert(correction.column(each.column)->declared);
   const Correction* newest = nullptr;
-  for (auto later = std::ranges::find(all, correction.id, &Correction::id);
-       later != all.end() && ++later != all.end();) {
+  const auto own = std::ranges::find(all, correction.id, &Correction::id);
+  if (own == all.end()) return nullptr;
+  for (auto later = own + 1; later != all.end(); ++later) {
     const auto is_ours = [&streams](const std::string& stream) { return streams.contains(stream); };
     if (later->undone || std::ranges::none_of(later->streams, is_ours)) continue;
     if (!later->belongs_with(correction) &&
