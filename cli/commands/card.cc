@@ -104,11 +104,12 @@ card::Facts facts_of_device(const card::Folders& folders) {
 }
 
 int run_card_join(const std::string& name, const std::string& data_dir) {
+  constexpr int kNeedsNewKey = 10;  // start-stop-daemon passes it on, and has lower codes itself
   const Result<void> joined = join_once(name, data_dir);
   if (joined.ok()) return 0;
   std::fputs(card::join_failure_text(joined.error()).c_str(), stdout);
   const std::string& reason = joined.error().reason;
-  return reason == server::kOtherFleet || reason == server::kKeyRevoked ? 3 : 1;
+  return reason == server::kOtherFleet || reason == server::kKeyRevoked ? kNeedsNewKey : 1;
 }
 
 }  // namespace

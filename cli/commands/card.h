@@ -13,7 +13,7 @@ namespace dunlin::cli {
 // prints the status that this device has when all is well.
 //
 // `join NAME DATA_DIR` runs as the agent's user, and uses $DUNLIN_TOKEN. If that fails, it prints
-// card::join_failure_text(). It then returns 3 if only a new key can join, and otherwise 1.
+// card::join_failure_text(). It then returns 10 if only a new key can join, and otherwise 1.
 Result<int> run_card_command(const std::vector<std::string>& words);
 
 // Does what `dunlin join --name NAME --data-dir DATA_DIR --timeout 0s` does (join.cc).
