@@ -1,4 +1,8 @@
 cmake_minimum_required(VERSION 3.25...4.4)
+option(DUNLIN_QUICK "Build as fast as possible; needs the build type None" OFF)
+if(DUNLIN_QUICK AND NOT CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
+  include(cmake/fastest_compiler.cmake)
+endif()
 project(dunlin VERSION 0.6.0 LANGUAGES C CXX
         DESCRIPTION "A replicated sensor log for fleets")
 

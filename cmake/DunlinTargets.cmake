@@ -1,4 +1,8 @@
 # Defines how all targets of the project are built.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+  # Clang 14 would compile it, but wrongly: it takes `if consteval` for true at run time.
+  message(FATAL_ERROR "Dunlin needs g++ 12, Clang 16, or a later version.")
+endif()
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
@@ -17,16 +21,15 @@ set(DUNLIN_DATADIR ${CMAKE_INSTALL_DATADIR}/dunlin)
 option(CMAKE_UNITY_BUILD "Compile several sources as one" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0 CACHE STRING "How many sources to compile as one; 0 is all")
 
-# Precompiled headers halve the time of a build without optimisation. They hide missing includes,
-# which the other builds find, and ccache cannot cache their users.
-option(DUNLIN_PRECOMPILE "Use precompiled headers; needs clang and the build type None" OFF)
 set(DUNLIN_CORE_FLAGS "" CACHE STRING "Further compiler options for the CORE libraries")
 
 find_program(DUNLIN_CCACHE ccache)
-if(DUNLIN_PRECOMPILE)
-  set(CMAKE_CXX_COMPILE_OPTIONS_PIE -fPIC)  # programs and libraries share the headers
-  # Huge pages make the compiler a tenth faster.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864)
+if(DUNLIN_QUICK)
+  set(CMAKE_CXX_COMPILE_OPTIONS_PIE -fPIC)  # programs and libraries share the precompiled headers
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_CURRENT_LIST_DIR}/compile)  # ccache cannot cache their users
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX -fuse-ld=mold DUNLIN_HAS_MOLD)
+  add_link_options($<$<BOOL:${DUNLIN_HAS_MOLD}>:-fuse-ld=mold>)
 elseif(DUNLIN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${DUNLIN_CCACHE})
 endif()
@@ -37,15 +40,11 @@ target_include_directories(dunlin_options INTERFACE
 target_compile_options(dunlin_options INTERFACE
   -Wall -Wextra -Wno-missing-field-initializers -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wno-psabi
   # g++ 12 gives false warnings for std::variant and std::string (GCC bugs 105593, 105651).
-  $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized;-Wno-restrict;-Wno-array-bounds;-Wno-stringop-overflow>
+  "$<$<AND:$<CXX_COMPILER_ID:GNU>,$<VERSION_LESS:$<CXX_COMPILER_VERSION>,13>>:-Wno-maybe-uninitialized;-Wno-restrict;-Wno-array-bounds;-Wno-stringop-overflow>"
+  $<$<CXX_COMPILER_ID:Clang>:-Wcomma>
   # This warning takes sources that are compiled together for headers.
   $<$<AND:$<CXX_COMPILER_ID:GNU>,$<BOOL:${CMAKE_UNITY_BUILD}>>:-Wno-subobject-linkage>
   $<$<BOOL:${DUNLIN_WERROR}>:-Werror>)
-if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15)
-  # Clang 14 evaluates `if consteval` as true at run time. libstdc++ would then copy a whole string to
-  # append to it. Without this macro, libstdc++ uses a builtin that works.
-  target_compile_options(dunlin_options INTERFACE -U__cpp_if_consteval)
-endif()
 if(CMAKE_SIZEOF_VOID_P EQUAL 4)
   # Supports files above 2 GiB and inodes above 2^32. Do not set _TIME_BITS=64 as well: classes of
   # cpp-httplib hold a time_t, which has 32 bits in the library of Debian 12. We read the clock in
@@ -82,15 +81,26 @@ if(DUNLIN_FUZZ)
     -fsanitize-coverage=inline-8bit-counters,pc-table)
 endif()
 
+# Precompiled headers halve the time of a build without optimisation. They hide missing includes,
+# which the other builds find.
+#
 # dunlin_precompile(NAME HEADER [OPTION...]) precompiles a header. dunlin_use_precompiled(NAME TARGET...)
 # compiles targets with it. The users of `core` also get DUNLIN_CORE_FLAGS.
 function(dunlin_precompile name header)
-  if(DUNLIN_PRECOMPILE)
-    file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/empty.cc CONTENT "")
-    add_library(precompiled_${name} OBJECT ${PROJECT_BINARY_DIR}/generated/empty.cc)
+  if(DUNLIN_QUICK)
+    set(empty ${PROJECT_BINARY_DIR}/generated/precompiled_${name}.cc)
+    file(CONFIGURE OUTPUT ${empty} CONTENT "")
+    add_library(precompiled_${name} STATIC ${empty})
     target_link_libraries(precompiled_${name} PRIVATE dunlin_options)
     target_compile_options(precompiled_${name} PRIVATE ${ARGN})
     target_precompile_headers(precompiled_${name} PRIVATE ${header})
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND DUNLIN_HAS_MOLD)
+      # This library gets the code of the header's inline functions and templates, so its users skip
+      # that. It then calls the libraries that use it, and only mold links them in any order.
+      target_compile_options(precompiled_${name} PRIVATE -fpch-codegen)
+      set_source_files_properties(${empty} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+        COMPILE_OPTIONS "-Xclang;-building-pch-with-obj;-Wno-unused-command-line-argument")
+    endif()
   endif()
 endfunction()
 function(dunlin_use_precompiled name)
@@ -98,8 +108,9 @@ function(dunlin_use_precompiled name)
     if(name STREQUAL "core")
       target_compile_options(${target} PRIVATE ${DUNLIN_CORE_FLAGS})
     endif()
-    if(DUNLIN_PRECOMPILE)
+    if(DUNLIN_QUICK)
       target_precompile_headers(${target} REUSE_FROM precompiled_${name})
+      target_link_libraries(${target} PRIVATE precompiled_${name})
     endif()
   endforeach()
 endfunction()

@@ -12,8 +12,8 @@ build_packages=(
   g++ cmake ninja-build ccache pkg-config dpkg-dev git ca-certificates esbuild john-data
   "${library_packages[@]}"
 )
-# Needed by the presets of ./quickstart and ./check in addition.
-quick_packages=(clang mold)
+# Needed by the presets of ./quickstart and ./check in addition. NN stands for clang_version.
+quick_packages=(clang-NN mold)
 # Needed to run a fleet on this machine.
 fleet_packages=(mosquitto mosquitto-clients curl jq socat)
 # Needed to build for another processor, beside its compiler, and to run the programs in an emulator.
@@ -63,20 +63,33 @@ drop_stale_headers() {
 # The largest compiler process of the preset `quick`, and of the optimised presets.
 quick_megabytes=1200 release_megabytes=2000
 
-# build_programs PRESET builds the three programs that ./quickstart runs.
+# configure PRESET [OPTION...] also replaces a build whose compiler is gone or too old.
+configure() { cmake --preset "$@" &>/dev/null || cmake --fresh --preset "$@" >/dev/null; }
+
+# build_programs PRESET builds the three programs that ./quickstart runs, in build/check unless the
+# preset is `release`.
 build_programs() {
   local megabytes=$quick_megabytes
   [[ $1 == quick ]] || megabytes=$release_megabytes
-  drop_stale_headers "$1"
-  cmake --preset "$1" >/dev/null &&
-    NINJA_STATUS='[%f/%t, %e s] ' cmake --build --preset "$1" -j "$(compile_jobs "$megabytes")" \
+  drop_stale_headers check
+  configure "$1" &&
+    DUNLIN_QUIET=1 NINJA_STATUS='[%f/%t, %e s] ' cmake --build --preset "$1" -j "$(compile_jobs "$megabytes")" \
       --target dunlin dunlin-agent dunlin-gateway
+}
+
+# clang_version prints 22 if this system offers that Clang, and else its newest version. Before the
+# first `apt-get update`, apt knows only the installed packages, so an old one does not count.
+clang_version() {
+  local versions=22
+  command -v clang-22 >/dev/null ||
+    versions=$(apt-cache pkgnames clang- 2>/dev/null | sed -nE 's/^clang-(1[6-9]|[2-9][0-9])$/\1/p' | sort -n || true)
+  grep -x 22 <<<"$versions" || tail -n 1 <<<"${versions:-22}"
 }
 
 # missing_packages PACKAGE... prints the packages that are not installed.
 missing_packages() {
   local package
-  for package in $(printf '%s\n' "$@" | sort -u); do
+  for package in $(printf '%s\n' "${@/NN/$(clang_version)}" | sort -u); do
     dpkg-query -W -f='${db:Status-Status}\n' "$package" 2>/dev/null | grep -qx installed || echo "$package"
   done
 }
@@ -101,7 +114,7 @@ install_missing() {
   fi
   "${as_root[@]}" apt-get update -q || return
   local found=()
-  for package in "${missing[@]}"; do
+  for package in $(missing_packages "$@"); do
     if apt-cache show "$package" >/dev/null 2>&1; then
       found+=("$package")
     else

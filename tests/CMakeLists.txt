@@ -11,7 +11,7 @@ if(CMAKE_SIZEOF_VOID_P EQUAL 4)
 endif()
 
 dunlin_precompile(tests ${CMAKE_CURRENT_SOURCE_DIR}/support/precompiled.h)
-if(DUNLIN_PRECOMPILE)
+if(DUNLIN_QUICK)
   target_link_libraries(precompiled_tests PRIVATE GTest::gmock)
 endif()
 

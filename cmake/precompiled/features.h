@@ -14,7 +14,6 @@
 
 namespace dunlin::precompiled {
 
-// Nothing calls these functions. They make the compiler instantiate common templates only once.
 template <typename Json>
 void use_json(std::string text, const std::string& constant, std::string_view view) {
   Json json = {parse_json<Json>(view), Json::array()};
@@ -22,9 +21,19 @@ void use_json(std::string text, const std::string& constant, std::string_view vi
   json.push_back(json == json["key"]);
   for (const auto& item : json.items()) text = item.value().template get<std::string>();
   json.erase(json.value("key", json.dump()));
+  json = {{"key", json}, {"key", "text"}, std::vector<std::string>(), Json::object(), 1U};
+  json["key"] = constant;
+  json["key"] = std::move(text);
+  json = {json.value("key", std::int64_t{}), json.value("key", 1.0), json.value("key", true)};
+  json["key"] = json.at("key").template get<std::uint64_t>();
+  for (const Json& each : std::as_const(json)) json.push_back(each.value("key", ""));
+  for (const auto& item : std::as_const(json).items()) json.push_back(item.key());
+  if (json.contains("key") && json.find("key") != json.end() && json["key"] == "text")
+    json.update(std::as_const(json).at("key"));
 }
 
 inline void use_templates() {
+  use_vectors<Problem, Warning, series::TagCondition>();
   use_json<nlohmann::json>("", "", "");
   use_json<nlohmann::ordered_json>("", "", "");
 }

@@ -3,7 +3,7 @@
 # Runs each fuzz target for SECONDS, two at a time, after `./check --build tests/fuzz/fuzz_test.sh`.
 # Failing inputs go to build/asan/crashes, and the corpus is in build/asan/corpus.
 #
-# check: long preset=asan targets=fuzz_targets packages=llvm,libclang-rt-dev -- 20
+# check: long preset=asan targets=fuzz_targets packages=llvm-NN,libclang-rt-NN-dev -- 20
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit 2
 [[ ${1:-} =~ ^[1-9][0-9]*$ ]] || { sed -n 2,4p "${BASH_SOURCE[0]}" >&2; exit 2; }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Gives each fuzz target its seeds once. A target that fails on them would find nothing else.
 #
-# check: medium targets=fuzz_targets packages=libclang-rt-dev
+# check: medium targets=fuzz_targets packages=libclang-rt-NN-dev
 set -euo pipefail
 source tests/support/shell.sh
 seeds=$(mktemp -d)

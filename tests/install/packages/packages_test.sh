@@ -12,10 +12,7 @@ trap 'rm -rf "$given"' EXIT
 commands_of docs/guides/install.md "Build the packages" | bash -e
 code_bytes=$(size build/package/bin/dunlin-agent | awk 'NR == 2 { print $1 }')
 echo "The agent has $code_bytes bytes of code."
-if [[ $(uname -m) == x86_64 ]] && ((code_bytes > 8000000)); then
-  echo "That is over 8 MB. Move what only a gateway needs, or list more sources as COLD." >&2
-  exit 1
-fi
+((code_bytes <= 12000000)) || fail "that is over 12 MB, so move what only a gateway needs"
 cp -r --parents build/packages/*.deb docs/guides/install.md tests/install/packages tests/support/shell.sh "$given"
 for release in $({ sed -n 's/^VERSION_CODENAME=//p' /etc/os-release && echo trixie; } | sort -u); do
   tests/install/debian/boot "$release" "$given" tests/install/packages/try

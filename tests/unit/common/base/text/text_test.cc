@@ -36,16 +36,5 @@ TEST(Text, FormulasAreEscapedAndRestored) {
   }
 }
 
-// std::string copies its whole contents on some appends if this function returns true. Clang 14
-// miscompiles it without the workaround in cmake/DunlinTargets.cmake.
-constexpr bool is_at_compile_time() {
-  return std::__is_constant_evaluated();
-}
-
-TEST(Text, StringsDoNotTakeTheirSlowPathForCompileTime) {
-  bool (*const volatile at_run_time)() = is_at_compile_time;
-  EXPECT_FALSE(at_run_time());
-}
-
 }  // namespace
 }  // namespace dunlin

@@ -1,0 +1,38 @@
+# Chooses the compiler of ./quickstart and ./check, unless the variable CXX names one. Clang 22 takes
+# half the time of GCC 16. A system without it uses its newest compiler.
+block(PROPAGATE CMAKE_C_COMPILER CMAKE_CXX_COMPILER)
+  string(REPLACE ":" ";" folders "$ENV{PATH}")
+  set(newest 0)
+  foreach(folder ${folders})
+    file(GLOB programs ${folder}/clang++* ${folder}/g++*)
+    list(FILTER programs INCLUDE REGEX "\\+\\+(-[0-9]+)?$")
+    foreach(program ${programs})
+      execute_process(COMMAND ${program} -dumpversion OUTPUT_VARIABLE version ERROR_QUIET)
+      string(REGEX MATCH "^[0-9]+" major "${version}")
+      # Clang has two releases a year and GCC one. GCC 12 came out shortly after Clang 14.
+      if(NOT major OR (major LESS 16 AND program MATCHES "/clang[^/]*$"))
+        continue()
+      elseif(NOT program MATCHES "/clang[^/]*$")
+        math(EXPR rank "2 * ${major} - 9")
+      elseif(major EQUAL 22)
+        set(rank 1000)
+      else()
+        set(rank ${major})
+      endif()
+      if(rank GREATER newest)
+        set(newest ${rank})
+        set(CMAKE_CXX_COMPILER ${program})
+      endif()
+    endforeach()
+  endforeach()
+  string(REGEX REPLACE "clang\\+\\+([^/]*)$" "clang\\1" CMAKE_C_COMPILER "${CMAKE_CXX_COMPILER}")
+  string(REGEX REPLACE "g\\+\\+([^/]*)$" "gcc\\1" CMAKE_C_COMPILER "${CMAKE_C_COMPILER}")
+endblock()
+
+# Clang takes the standard library of the system's own g++, which devices have. It compiles faster
+# than that of GCC 16.
+execute_process(COMMAND /usr/bin/g++ -print-libgcc-file-name OUTPUT_VARIABLE libgcc ERROR_QUIET)
+if(libgcc AND CMAKE_CXX_COMPILER MATCHES "/clang[^/]*$")
+  cmake_path(GET libgcc PARENT_PATH gcc_folder)
+  set(CMAKE_CXX_FLAGS_INIT --gcc-install-dir=${gcc_folder})
+endif()
