@@ -288,7 +288,7 @@ const std::vector<std::pair<std::string, std::string>> kReadsOtherTexts = {
     // Statements of users.
     {"auth/guard.cc", "create database"},
     {"sql/operands.cc", "start of"},
-    {"condition_parser.cc", " missing for "},
+    {"expression/lexer.cc", " missing for "},
     // These edit a message before it is shown: they hide secrets, or fill in a name or a full stop.
     {"recent_writers.cc", "kTokenPrefix"},
     {"config/outline.cc", "find(secret"},

@@ -48,7 +48,9 @@ def test_a_device_is_spared_a_lower_version_and_takes_ours(rig):
         return rig.dunlin(*arguments, "--data-dir", server.data)
 
     def runs(version):
-        rig.eventually(lambda: expect(re.search(rf"shed.*{re.escape(version)}", ask("status")), ask("status")))
+        def announced():
+            return [each["capabilities"] for each in server.ask("/v1/nodes")["nodes"] if each["name"] == "shed"]
+        rig.eventually(lambda: expect(any(f"dunlin/{version}" in each for each in announced()), announced()))
 
     def roll_out(name, version, outcome, *options):
         archive = pack(rig.folder / name, BIN, version)

@@ -21,7 +21,7 @@ def test_a_failed_join_names_its_reason(rig):
     same("the second use", join(once, "shed", "shed"), (1, "token_used_up"))
     same("a namesake", join(server.token, "pond", "twin"), (1, "name_taken"))
     same("another fleet", join(other.token, "pond", "pond"), (10, "other_fleet"))
-    rig.dunlin("device", "revoke", "pond", "--dir", server.dir / "authority")
+    rig.dunlin("device", "revoke", "pond", "--invalidate-all", "--dir", server.dir / "authority")
     same("a revoked key", join(server.token, "pond", "pond"), (10, "revoked"))
     other.stop()
     same("no server", join(other.token, "barn", "barn"), (1, "may_need_proxy"))

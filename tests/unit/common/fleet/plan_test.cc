@@ -19,7 +19,9 @@ std::uint64_t order_at(UtcMicros time) {
 }
 
 Device device_in_north(std::uint8_t number = 1) {
-  return {{{number}}, "pump", "north", "pi", "0.2.0", true, true};
+  Device pump{{{number}}, "pump", "north", "pi", "0.2.0", true, true};
+  pump.target = "image/pi/u-boot";
+  return pump;
 }
 
 TEST(PlanTest, TheNarrowestScopeWins) {

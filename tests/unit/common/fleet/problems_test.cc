@@ -44,6 +44,7 @@ TEST(ManageProblems, AStoppedRolloutLeavesNoProblem) {
   Plan::Rollout& rollout = plan.rollouts.emplace_back(Plan::Rollout{{"r1"}, "fleet", "pi", "0.3"});
   rollout.time = now.utc;
   Device pump{{{1}}, "pump", "north", "pi", "0.2.0", true, true};
+  pump.target = "image/pi/u-boot";
   EXPECT_FALSE(rollout_problem(rollout, {}, now.utc));
   pump.hear({"update", "r1", "failed", "no room"}, 1, now);
   EXPECT_EQ(device_problems(plan, pump, now).at(0).code, "update_failed");

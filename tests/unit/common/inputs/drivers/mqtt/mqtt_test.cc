@@ -186,7 +186,7 @@ TEST_F(MqttInputTest, TheQueueIsBoundedAndLossIsReported) {
 }
 
 TEST(MqttInput, KeysAreChecked) {
-  EXPECT_EQ(test::make_input("type = \"mqtt\"\nstream = \"{x}\"\n").errors.size(), 3u);
+  EXPECT_EQ(test::make_input("type = \"mqtt\"\nstream = \"{x}\"\n").errors.size(), 4u);
   const auto errors = test::make_input(
                           "type = \"mqtt\"\nurl = \"mqtts://sensors\"\ntopics = [\"#\"]\n"
                           "password_file = \"/no/password\"\nca_file = \"/no/authority\"\n"
