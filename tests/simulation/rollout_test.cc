@@ -27,6 +27,7 @@ class SimulatedRollout {
       NodeId node;
       for (std::uint8_t& byte : node.bytes) byte = static_cast<std::uint8_t>(random_.next());
       view_.devices[node] = {node, "d" + std::to_string(i), "north", "pi", "0.2.0", true, true};
+      view_.devices[node].target = "image/pi/u-boot";
       boards_[node] = {.fails = i % 100 < failing_percent,
                        .dies = i / 100 % 2 == 0,
                        .off_until = Instant(random_.below(10) == 0 ? 2h : 0h)};
