@@ -41,7 +41,8 @@ target_compile_options(dunlin_options INTERFACE
   -Wall -Wextra -Wno-missing-field-initializers -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wno-psabi
   # g++ 12 gives false warnings for std::variant and std::string (GCC bugs 105593, 105651).
   "$<$<AND:$<CXX_COMPILER_ID:GNU>,$<VERSION_LESS:$<CXX_COMPILER_VERSION>,13>>:-Wno-maybe-uninitialized;-Wno-restrict;-Wno-array-bounds;-Wno-stringop-overflow>"
-  $<$<CXX_COMPILER_ID:Clang>:-Wcomma>
+  # Clang blames us for the deprecated functions that libstdc++ 12 calls itself. GCC reports ours.
+  "$<$<CXX_COMPILER_ID:Clang>:-Wcomma;-Wno-deprecated-declarations>"
   # This warning takes sources that are compiled together for headers.
   $<$<AND:$<CXX_COMPILER_ID:GNU>,$<BOOL:${CMAKE_UNITY_BUILD}>>:-Wno-subobject-linkage>
   $<$<BOOL:${DUNLIN_WERROR}>:-Werror>)

@@ -8,6 +8,8 @@
 #   LENGTH          short (./check runs it), medium (CI runs it, too) or long (runs on request)
 #   root            only root can run the test
 #   alone           no other test may run beside it; a long script always runs alone
+#   background      the script compiles for minutes, under `nice`. It starts first and in turns with
+#                   its like, so that it gets the processor while the other tests wait
 #   packages=A,B    Debian packages; conda:NAME comes from conda-forge, if micromamba is installed
 #   targets=A,B     CMake targets; a script that names none gets `shipped`, and `targets=` nothing
 #   preset=NAME     the test uses the programs of that build
@@ -62,7 +64,7 @@ macro(parse_check_line path line)
     list(POP_FRONT arguments word)
     if(word STREQUAL "--")
       break()
-    elseif(word MATCHES "^(root|alone)$")
+    elseif(word MATCHES "^(root|alone|background)$")
       set(${word} TRUE)
     elseif(word MATCHES "^(preset|after)=(.+)")
       set(${CMAKE_MATCH_1} ${CMAKE_MATCH_2})
@@ -100,6 +102,11 @@ function(add_parsed_test path processors)
   set(labels ${length} ${packages} ${targets})
   if(root)
     list(APPEND labels root)
+  endif()
+  if(background)
+    set_tests_properties(${name} PROPERTIES COST 100000 RESOURCE_LOCK background)
+    set(processors 1)
+    set(length long)  # for the timeout
   endif()
   # Tests must not depend on this machine's NTP and uptime. Those of clocks remove the variable.
   set(environment DUNLIN_TRUST_CLOCK=1 DUNLIN_BIN=${bin} LC_ALL=C.UTF-8
@@ -178,16 +185,15 @@ function(register_gtest_file program path folder_line)
   endforeach()
 endfunction()
 
-# dunlin_tests(NAME CHECK LINE DEPS ...) builds one program from the *_test.cc below this folder that
-# no subfolder has taken, and registers each file. LINE is the `check:` line of all these files.
+# dunlin_tests(NAME CHECK LINE [BELOW REGEX] DEPS ...) builds one program from the *_test.cc below this
+# folder that no other program has taken, and registers each file. LINE is the `check:` line of all these
+# files. REGEX chooses among the subfolders.
 function(dunlin_tests name)
-  cmake_parse_arguments(arg "" "CHECK" "DEPS" ${ARGN})
+  cmake_parse_arguments(arg "" "CHECK;BELOW" "DEPS" ${ARGN})
   file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
-  take_tests(sources "^${folder}/.*\\.cc$")
-  if(DUNLIN_SANITIZE STREQUAL "thread")  # the other folders have no threads
-    list(FILTER sources INCLUDE REGEX "/(agent/[^/]*$|agent/(manage|rules)/|(api|daemon|feature|http|node|service|telemetry|transport|users)/)")
-  elseif(CMAKE_CROSSCOMPILING)  # these folders depend on word size, floating point or system calls
-    list(FILTER sources INCLUDE REGEX "/unit/(gateway/influxql|common/(base|core/codec|core/log|formats|inputs|query|security|series|storage))/|/(change|envelope)_test")
+  take_tests(sources "^${folder}/${arg_BELOW}.*\\.cc$")
+  if(CMAKE_CROSSCOMPILING)  # these folders depend on word size, floating point or system calls
+    list(FILTER sources INCLUDE REGEX "/unit/(gateway/influxql|common/(base|core/codec|core/log|formats|ingest|inputs|query|security|series|storage))/|/(change|envelope)_test")
   endif()
   if(NOT sources)
     return()

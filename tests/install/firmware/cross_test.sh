@@ -66,7 +66,7 @@ in_two_shards() {
 
 "$root/packaging/tree" "$architecture"
 cmake "$build" -DDUNLIN_TESTS=ON >/dev/null
-cmake --build "$build" --target test-appender core_tests unit_tests
+cmake --build "$build" --target test-appender core_tests thread_tests unit_tests
 emulate dunlin-agent dunlin test-appender
 ln -s "$root/build/release/bin/dunlin-gateway" "$work"  # shells of tests look for it beside dunlin
 # The broker runs on this machine's processor, so its configuration must name the native plugin.

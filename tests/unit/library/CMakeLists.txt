@@ -1,2 +1,2 @@
-# A program of its own, so that AddressSanitizer can run it without a build of all other tests.
+# A program of its own, so that the sanitizers can run it without a build of all other tests.
 dunlin_tests(library_tests CHECK "short" DEPS dunlin::library)
