@@ -15,7 +15,7 @@ def advised_commands():
     for folder in "agent", "common", "gateway":
         for file in [*(ROOT / folder).rglob("*.cc"), *(ROOT / folder).rglob("*.h")]:
             source, texts, is_error = file.read_text(), "", False
-            if not re.search(r"Problem|problems|obstacle", source):
+            if not re.search(r"Problem|problems(?!/)|obstacle", source):
                 continue
             for token in (found[0] for found in TOKEN.finditer(source)):
                 is_error = token == "Errc::" or (is_error and token != ";")
