@@ -450,6 +450,8 @@ void SimNode::commit(std::vector<Write> batch) {
   if (luck >= disk.write_fails) {
     if (!store_) reopen();
     outcomes = store_ ? store_batch(batch) : Error{Errc::io, "the database cannot be opened"};
+    // The parts of the batch are tried again, but never on a handle whose fsync failed.
+    if (batch.size() > 1 && !outcomes.ok() && outcomes.error().code == Errc::io) store_.reset();
     if (luck < disk.write_fails + disk.write_unsure) outcomes = Error{Errc::io, "simulated"};
   }
   const bool all_store = std::all_of(batch.begin(), batch.end(),
