@@ -12,17 +12,18 @@ permissions:
 
 jobs:
   check:
-    name: ${{ matrix.command }} on ${{ matrix.debian }}
+    name: ${{ matrix.command }} on ${{ matrix.name }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
         include:
-          - {debian: bookworm, command: .ci/run}
-          - {debian: trixie, command: ./check}
+          - {name: bookworm, image: "debian:bookworm", command: .ci/run}
+          - {name: trixie, image: "debian:trixie", command: ./check}
+          - {name: gcc-16, image: "gcc:16", command: ./check tests/lint/gcc_test.sh}
     container:
-      image: debian:${{ matrix.debian }}
+      image: ${{ matrix.image }}
       # Tests mount file systems, make namespaces, and boot systemd. Overlays
       # need a /tmp that is no overlay itself.
       options: --privileged --init --volume /dev:/dev --tmpfs /tmp:exec
@@ -41,5 +42,5 @@ jobs:
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-${{ matrix.debian }}
+          name: logs-${{ matrix.name }}
           path: build/*/Testing/Temporary/LastTest.log
