@@ -1,6 +1,6 @@
 // Visits every page of a fleet in trouble.
 //
-// check: long
+// check: medium
 import { isAccessible, scenario, shows } from './browser.mjs';
 import { pagesOf, trouble, visit } from './scenes.mjs';
 

@@ -1,5 +1,5 @@
 """Checks the new C and C++ files with clang-tidy. .clang-tidy has the settings."""
-# check: medium targets= packages=clang-22,clang-tidy-22
+# check: medium background targets= packages=clang-22,clang-tidy-22
 import json
 import re
 import subprocess

@@ -1,5 +1,7 @@
 // Tests agents on a link that is paid by the byte. DUNLIN_MONTHS=1 makes the long runs last a whole
 // month, and prints their figures.
+//
+// check: medium
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,9 +1,10 @@
 // Runs every written scenario and a fixed set of random ones, like dunlin-sim.
 //
-// check: medium -- */gateway_gone */gateways_in_turn */tables_after_a_year */tables_bounded
-// check:   */tables_cloned */tables_in_chaos */tables_like_sqlite */tables_restored Clones.*
-// check:   */group_in_chaos */group_restored */group_with_an_absent_peer
-// check: long -- */gone_for_good */hostile_gateway */large_fleet
+// check: medium -- */tables_revoked */tables_migrated */tables_like_sqlite */interests
+// check:   */lag_and_peers */group_in_chaos
+// check: long -- */gone_for_good */hostile_gateway */large_fleet */gateway_gone */gateways_in_turn
+// check:   */tables_after_a_year */tables_bounded */tables_cloned */tables_in_chaos Clones.*
+// check:   */tables_restored */group_restored */group_with_an_absent_peer
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 """A gateway saves nightly backups by default, and no restore of one undoes a revocation."""
-# check: short packages=python3-cryptography
+# check: medium packages=python3-cryptography
 import fcntl
 import json
 import os

@@ -4,7 +4,8 @@ DUNLIN_SEED chooses the points and queries, and DUNLIN_QUERIES says how many que
 docs/reference/influxql.md lists the deliberate differences. The comments here say how the test
 allows for them, and for InfluxDB's own faults.
 """
-# check: medium packages=influxdb,tzdata
+# check: medium packages=influxdb,tzdata DUNLIN_QUERIES=3000
+# check: long packages=influxdb,tzdata
 import datetime
 import http.client
 import json

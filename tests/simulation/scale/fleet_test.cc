@@ -1,6 +1,6 @@
 // Simulates a small fleet and checks its report.
 //
-// check: medium -- Fleet*.RepeatsWithItsSeed FleetCommand.*
+// check: long -- Fleet*.RepeatsWithItsSeed FleetCommand.*
 #include "tests/simulation/scale/fleet.h"
 #include "tests/simulation/scale/heap.h"
 

@@ -5,8 +5,7 @@ the healthy fleet has a problem. With 10,000 devices or with real agents, it als
 if a figure has missed its bound. docs/guides/scale.md has results. The long tests need 8 GB of
 memory.
 """
-# check: medium targets=shipped,dunlin-swarm -- -s -m "not long"
-# check: long preset=release targets=shipped,dunlin-swarm packages=clickhouse-server -- -s -m long
+# check: long preset=release targets=shipped,dunlin-swarm packages=clickhouse-server -- -s
 import contextlib
 import dataclasses
 import json

@@ -1,7 +1,7 @@
 // A fleet on bridged mosquittos. Each message must arrive once at all nodes, and either end of a
 // bridge may crash under load.
 //
-// check: medium
+// check: long
 #include <map>
 #include <mutex>
 

@@ -2,7 +2,7 @@
 // topics. The gateway keeps receiving from a known honest agent, and discovers a new agent within a
 // minute.
 //
-// check: medium
+// check: long
 #include <gtest/gtest.h>
 
 #include <atomic>

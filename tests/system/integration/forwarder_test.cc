@@ -1,7 +1,7 @@
 // One gateway of a cell forwards the readings of each node to the other cells. When it fails under
 // load, another one takes over, whether the broker reports the failure or the gateway only hangs.
 //
-// check: medium
+// check: long
 #include <signal.h>
 
 #include <cstdio>

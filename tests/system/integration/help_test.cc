@@ -1,4 +1,6 @@
 // Tests the help, the manual pages and the completion of the program `dunlin`.
+//
+// check: medium
 #include "cli/commands/help.h"
 
 #include "cli/commands/commands.h"

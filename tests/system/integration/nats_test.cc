@@ -1,7 +1,7 @@
 // A fleet on a NATS cluster, one node of which crashes under load. Uses MQTT 3.1.1 and no access
 // rights.
 //
-// check: medium
+// check: long
 #include "tests/system/integration/broken_node.h"
 
 namespace dunlin {

@@ -1,6 +1,7 @@
 // Updates an agent that runs from an archive, with real programs and a mosquitto with ACLs.
 //
 // check: medium
+// check: long -- SideBySide.ReturnsFrom* SideBySide.ADownloadBeyond* SideBySide.TheAdvised*
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>

@@ -1,4 +1,6 @@
 // Writes to real agents and gateways as the clients of InfluxDB do.
+//
+// check: medium -- Write.ATokenTakesOnlyItsShare* Write.APurgeGives*
 #include <gmock/gmock.h>
 
 #include <atomic>

@@ -1,5 +1,5 @@
 """Tests the calls of a handle through Python, on its own folder and on an agent and a gateway."""
-# check: short packages=python3-pandas
+# check: medium packages=python3-pandas
 import asyncio
 import contextlib
 import json

@@ -1,4 +1,4 @@
-// check: medium -- CopierTest.ANewGateway*
+// check: medium -- CopierTest.ANewGateway* CopierTest.ACopyBringsBackADefinition*
 #include "gateway/history/copier.h"
 
 #include <gmock/gmock.h>

@@ -1,4 +1,4 @@
-// check: medium -- HistoryDamageTest.A*OfAnyPage*
+// check: long -- HistoryDamageTest.A*OfAnyPage*
 #include "common/base/random.h"
 #include "common/query/query.h"
 #include "common/series/warnings/read_set.h"

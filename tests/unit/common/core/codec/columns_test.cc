@@ -1,4 +1,4 @@
-// check: medium -- */ColumnsWithAFlippedBit.* Seeds/*/?? Seeds/*/[2-9]
+// check: long -- */ColumnsWithAFlippedBit.* Seeds/*/?? Seeds/*/[2-9]
 #include "common/core/codec/columns.h"
 
 #include <gtest/gtest.h>

@@ -1,7 +1,7 @@
 // Round-trips random values of every log format. Truncated encodings must be rejected, and a
 // flipped bit must be rejected or decode to a different value.
 //
-// check: medium
+// check: long
 #include "common/core/codec/columns.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/log_state_codec.h"

@@ -1,4 +1,4 @@
-// check: medium -- QuarantineTest.EvictsTheOldestItemOfTheLargestSender
+// check: long -- QuarantineTest.EvictsTheOldestItemOfTheLargestSender
 #include "common/storage/logs/quarantine.h"
 
 #include <cstring>

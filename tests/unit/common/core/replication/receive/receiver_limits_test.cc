@@ -1,6 +1,6 @@
 // Tests the limits of a receiver: memory, the number of logs and gaps, and the quarantine.
 //
-// check: medium -- ReceiverLimitsTest.ANodeWithManyLogs*
+// check: long -- ReceiverLimitsTest.ANodeWithManyLogs*
 // check:   ReceiverLimitsTest.TheMemoryOfWritesIsBounded
 #include "tests/support/vectors/golden.h"
 #include "tests/unit/common/core/replication/receive/receiver_fixture.h"
