@@ -210,8 +210,7 @@ std::string RemoteServer::excerpt(const std::string& words) const {
   }
   std::string line =
       config::without_secrets(std::string_view(words).substr(0, 64 << 10), secrets).substr(0, 300);
-  std::ranges::replace_if(
-      line, [](unsigned char c) { return c < ' '; }, ' ');
+  std::ranges::replace_if(line, [](unsigned char c) { return c < ' '; }, ' ');
   return query::printable(line.substr(0, line.find_last_not_of(' ') + 1));
 }
 

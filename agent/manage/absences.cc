@@ -169,7 +169,7 @@ void Absences::begin() {
   if (crashed) run.crashes = 1 + (since < std::chrono::days(1) ? last.crashes : 0);
   record_in_crash = record_.get();
   log_in_crash = log_.get();
-  struct sigaction action {};
+  struct sigaction action{};
   action.sa_handler = on_crash;
   for (const int signal : kCrashSignals) ::sigaction(signal, &action, &former_actions[signal]);
 

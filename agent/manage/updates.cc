@@ -153,7 +153,7 @@ Result<Duration> Updates::fetch(const update::Status& status) {
     blobs_.keep_only(needed);
     report("downloading", std::to_string(total + *blobs_.size(request.manifest)) + " bytes");
   }
-  struct statvfs disk {};
+  struct statvfs disk{};
   if (next != nullptr && ::statvfs(blobs_.folder().c_str(), &disk) == 0 &&
       std::uint64_t{disk.f_bavail} * disk.f_frsize <
           missing + device_.config().node.database.disk_free_min)

@@ -52,8 +52,7 @@ Result<void> check_files(const fs::path& folder, const update::Release& release)
 // Returns whether a slot was written after dpkg has installed the package. dpkg sets a file's
 // modification time to that of the build, so we take the time of the change of its inode.
 bool is_later(const std::string& manifest, const std::string& program) {
-  struct stat slot {
-  }, package{};
+  struct stat slot{}, package{};
   if (::stat(manifest.c_str(), &slot) != 0 || ::stat(program.c_str(), &package) != 0) return false;
   return std::pair(slot.st_mtim.tv_sec, slot.st_mtim.tv_nsec) >
          std::pair(package.st_ctim.tv_sec, package.st_ctim.tv_nsec);

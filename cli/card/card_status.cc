@@ -102,8 +102,7 @@ CardStatus card_status(const Facts& facts) {
     std::vector<std::string> lines = split_lines(text);
     lines.resize(std::min<std::size_t>(lines.size(), 40));
     for (std::string& line : lines) {
-      std::ranges::replace_if(
-          line, [](unsigned char each) { return each < ' '; }, ' ');
+      std::ranges::replace_if(line, [](unsigned char each) { return each < ' '; }, ' ');
       status.text += fitted_utf8(line, 600) + "\n";
     }
   };

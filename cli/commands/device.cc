@@ -307,7 +307,7 @@ Result<int> revoke(const DeviceOptions& args) {
 // it.
 void give_to_caller(const std::string& path) {
   const char* const caller = std::getenv("SUDO_UID");
-  struct stat folder {};
+  struct stat folder{};
   if (caller == nullptr ||
       ::stat(std::filesystem::absolute(path).parent_path().c_str(), &folder) != 0 ||
       std::to_string(folder.st_uid) != caller)
@@ -514,8 +514,8 @@ void add_roles(CLI::App& command, std::string& chosen) {
        "Make an agent for your own computer, which writes tables as the operator"}};
   std::vector<CLI::Option*> flags;
   for (const auto& [option, role, help] : kRoles) {
-    CLI::Option* const flag = command.add_flag_callback(
-        option, [&chosen, name = role] { chosen = name; }, help);
+    CLI::Option* const flag =
+        command.add_flag_callback(option, [&chosen, name = role] { chosen = name; }, help);
     for (CLI::Option* const other : flags) flag->excludes(other);
     flags.push_back(flag);
   }

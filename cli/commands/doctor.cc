@@ -231,7 +231,7 @@ class Examination {
     if (!config_ && !self_.is_null()) return say("disk", "ok", "The node can store readings.");
     if (!config_) return say("disk", "skipped", "This check needs a valid configuration.");
     std::filesystem::path folder = std::filesystem::absolute(node_.data_dir);
-    struct statvfs disk {};
+    struct statvfs disk{};
     while (::statvfs(folder.c_str(), &disk) != 0 && folder.has_relative_path())
       folder = folder.parent_path();
     const std::uint64_t free = std::uint64_t{disk.f_bavail} * disk.f_frsize,

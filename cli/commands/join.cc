@@ -63,7 +63,7 @@ Result<security::Membership> as_owner_of(const std::string& data_dir, const Memb
     return step(path);
   };
   const FileDescriptor folder(::open(data_dir.c_str(), O_PATH | O_CLOEXEC));
-  struct stat owner {};
+  struct stat owner{};
   if (::geteuid() != 0 || ::fstat(folder.get(), &owner) != 0 || owner.st_uid == 0)
     return run(data_dir);
   // Enter the directory first, because its owner may not pass through /var/lib/private.

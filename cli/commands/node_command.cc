@@ -67,7 +67,7 @@ NodeCommand::NodeCommand(CLI::App& parent, Command& chosen, const char* name, co
   });
 }
 
-NodeCommand& NodeCommand::with(const std::string& name, std::string NodeArguments::*field,
+NodeCommand& NodeCommand::with(const std::string& name, std::string NodeArguments::* field,
                                const char* help) {
   app->add_option(name, (*arguments).*field, help)->required(!name.starts_with("--"));
   return *this;
@@ -86,8 +86,7 @@ NodeCommand& NodeCommand::with_format() {
 }
 
 NodeCommand& NodeCommand::with_json() {
-  app->add_flag_callback(
-      "--json", [args = arguments] { args->format = "json"; }, "Print JSON");
+  app->add_flag_callback("--json", [args = arguments] { args->format = "json"; }, "Print JSON");
   return *this;
 }
 

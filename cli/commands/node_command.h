@@ -29,7 +29,7 @@ struct NodeCommand {
   NodeCommand(CLI::App& parent, Command& chosen, const char* name, const char* help,
               std::function<Result<int>(const NodeArguments&)> run, Needs needs = Needs::node);
   // Adds an option if `name` starts with "--", or else a required positional argument.
-  NodeCommand& with(const std::string& name, std::string NodeArguments::*field, const char* help);
+  NodeCommand& with(const std::string& name, std::string NodeArguments::* field, const char* help);
   NodeCommand& with_text(const char* name, const char* help);
   NodeCommand& with_json();
   NodeCommand& with_format();  // --format and --json

@@ -76,7 +76,7 @@ Result<void> Stage::take(const std::string& file, const std::string& to, unsigne
   if (owner == nullptr)
     return {Errc::not_found, file + " belongs to no package, so its licence is unknown"};
   taken_[owner->name] = owner->version;
-  struct stat status {};
+  struct stat status{};
   if (::stat(file.c_str(), &status) == 0)
     newest_ = std::max<std::int64_t>(newest_, status.st_mtime);
   return host::copy_file(file, path(to), mode);
@@ -178,7 +178,7 @@ Result<std::string> write_cpio(const std::string& folder, std::uint32_t time) {
   std::string archive;
   Entry entry{.time = time};
   for (const auto& [name, each] : entries) {
-    struct stat status {};
+    struct stat status{};
     if (::lstat(each.path().c_str(), &status) != 0) return {Errc::io, each.path().string()};
     entry.number += 1;
     entry.mode = status.st_mode;

@@ -86,7 +86,7 @@ class InputFile::Decoder {
 
 InputFile::InputFile(std::string path, FileDescriptor file)
     : path_(std::move(path)), file_(std::move(file)) {
-  struct stat info {};
+  struct stat info{};
   if (::fstat(file_.get(), &info) == 0 && S_ISREG(info.st_mode))
     size_ = static_cast<std::uint64_t>(info.st_size);
 }

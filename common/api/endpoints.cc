@@ -306,10 +306,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi
   };
   const auto changes = std::make_shared<ChangeStreams>(tables);
   std::vector<feature::Route> routes{
-      {"GET", "/healthz", anybody,
-       [](const Request&) {
-         return answer({{"alive", true}});
-       }},
+      {"GET", "/healthz", anybody, [](const Request&) { return answer({{"alive", true}}); }},
       {"GET", "/readyz", read, [&](const Request&) { return ready(node); }},
       {"GET", "/v1/status", read_own, about_nodes(&NodeView::gaps_report, status), {"node"}},
       {"GET", "/v1/nodes", read, about_nodes(&NodeView::report, list_nodes), {"node"}},

@@ -287,7 +287,7 @@ void RequestBudget::released_sql(std::size_t bytes) {
 }
 
 void RequestBudget::keep_free(const std::string& path, std::uint64_t bytes) {
-  struct stat status {};
+  struct stat status{};
   if (::stat(path.c_str(), &status) != 0) return;
   const std::lock_guard lock(budgets.disk_mutex);
   budgets.kept_device = status.st_dev;
@@ -295,8 +295,8 @@ void RequestBudget::keep_free(const std::string& path, std::uint64_t bytes) {
 }
 
 bool RequestBudget::disk_has(const std::string& path, std::uint64_t bytes) {
-  struct statfs disk {};
-  struct stat status {};
+  struct statfs disk{};
+  struct stat status{};
   if (::statfs(path.c_str(), &disk) != 0 || disk.f_blocks == 0 ||
       ::stat(path.c_str(), &status) != 0)
     return true;
@@ -316,7 +316,7 @@ bool RequestBudget::File::grow(std::int64_t size, const std::string& folder) {
   if (id == 0) return true;
   BudgetAccount& own = budgets.account(id);
   own.file_steps += more;
-  struct statfs disk {};
+  struct statfs disk{};
   in_memory_ = ::statfs(folder.c_str(), &disk) == 0 && disk.f_type == TMPFS_MAGIC;
   if (in_memory_) scope->add(more * std::ptrdiff_t{kStepBytes});
   std::int64_t held = 0;

@@ -464,8 +464,7 @@ Result<config::Document> load_document(const std::string& path) {
 }
 
 Result<void> check_found_file(const std::string& path, const std::string& option) {
-  struct stat file {
-  }, folder{};
+  struct stat file{}, folder{};
   if (path.starts_with('/')) return {};
   const char* const caller = std::getenv("SUDO_UID");
   const auto own = [&](uid_t owner) {

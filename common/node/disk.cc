@@ -48,7 +48,7 @@ constexpr std::uint64_t kScrubBytes = 16 * 1024;
 
 // Returns the free disk space. Uses a descriptor, which survives renames and permission changes.
 Result<std::uint64_t> free_bytes(const FileDescriptor& folder, std::uint64_t* size = nullptr) {
-  struct statvfs info {};
+  struct statvfs info{};
   if (::fstatvfs(folder.get(), &info) == 0) {
     if (size != nullptr) *size = std::uint64_t{info.f_blocks} * info.f_frsize;
     return std::uint64_t{info.f_bavail} * info.f_frsize;
@@ -64,7 +64,7 @@ FileDescriptor folder_of(const std::string& path) {
 
 // Returns the inode of `path`, 0 if the file does not exist, or nothing on other stat() errors.
 std::optional<ino_t> file_at(const std::string& path) {
-  struct stat info {};
+  struct stat info{};
   if (::stat(path.c_str(), &info) == 0) return info.st_ino;
   return errno == ENOENT || errno == ENOTDIR ? std::optional<ino_t>(0) : std::nullopt;
 }

@@ -517,7 +517,7 @@ std::uint64_t LogDatabaseOptions::size_limit() const {
   if (bytes_max || role == Role::gateway) return bytes_max.value_or(0);
   std::error_code unknown;
   std::filesystem::path folder = std::filesystem::absolute(data_dir, unknown);
-  struct statvfs disk {};
+  struct statvfs disk{};
   while (::statvfs(folder.c_str(), &disk) != 0 && folder.has_relative_path())
     folder = folder.parent_path();
   const std::uint64_t mebibytes = std::uint64_t{disk.f_blocks} * disk.f_frsize / 10 >> 20;

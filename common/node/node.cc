@@ -394,9 +394,7 @@ auto Node::ask(Question question) -> std::optional<decltype(question(Moment{}))>
 }
 
 LogId Node::tables_log() {
-  return ask([&](const Moment&) {
-           return LogId{replica_.self(), replica_.epoch(), kTablesTrack};
-         })
+  return ask([&](const Moment&) { return LogId{replica_.self(), replica_.epoch(), kTablesTrack}; })
       .value_or(LogId{});
 }
 

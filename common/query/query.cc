@@ -638,7 +638,7 @@ Result<Table> Reader::Impl::prepare_and_execute(const std::string& sql,
 // Attaches tables.db, or reattaches it if the file was replaced since the last query. If log.db and
 // tables.db both have a table of some name, the unqualified name means the one in log.db.
 void Reader::Impl::attach_tables() {
-  struct stat info {};
+  struct stat info{};
   const ino_t inode = ::stat(tables_path.c_str(), &info) == 0 ? info.st_ino : 0;
   if (inode == tables_inode) return;
 

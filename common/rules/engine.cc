@@ -255,7 +255,7 @@ void Engine::take(Entry& entry, const Sample& sample, UtcMicros now) {
   series.late_until = std::min(series.late_until, sample.time);
   if (sample.lag && !sample.history) {
     // One late reading does not show a slow clock. If its duration is over, it waits only briefly.
-    const bool overdue = series.lag<kLeadMax&& * sample.lag> condition_.hold;
+    const bool overdue = series.lag < kLeadMax && *sample.lag > condition_.hold;
     series.lag =
         *sample.lag - (overdue ? std::max(condition_.hold - kLeadMax, Duration()) : Duration());
   }

@@ -123,7 +123,7 @@ std::string next_key_file(const std::string& data_dir) {
 }
 
 std::string inode_text(const std::string& path) {
-  struct stat status {};
+  struct stat status{};
   return ::stat(path.c_str(), &status) == 0 ? std::to_string(status.st_ino) : "";
 }
 

@@ -42,7 +42,7 @@ Result<std::string> read_private_file(const std::string& path) {
   const FileDescriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   if (fd.get() < 0 && errno == ENOENT) return {Errc::not_found, path + ": no such file"};
   if (fd.get() < 0) return io_error("cannot open", path);
-  struct stat info {};
+  struct stat info{};
   if (::fstat(fd.get(), &info) != 0) return io_error("cannot inspect", path);
   // systemd grants a service access to its credentials through an ACL, which makes the file's mode
   // look group-readable.

@@ -99,7 +99,7 @@ std::vector<std::uint64_t> Catalog::definitions_of(const Stream& stream, const L
 }
 
 std::vector<const Catalog::Log*> Catalog::logs_of_device(std::string_view id_or_name) const {
-  const auto matches = [id_or_name](const std::vector<const Log*>& sorted, std::string Log::*key) {
+  const auto matches = [id_or_name](const std::vector<const Log*>& sorted, std::string Log::* key) {
     return std::span(std::ranges::lower_bound(sorted, id_or_name, {}, key),
                      std::ranges::upper_bound(sorted, id_or_name, {}, key));
   };

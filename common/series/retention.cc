@@ -275,7 +275,7 @@ RetentionWatch::RetentionWatch(std::string log_path)
       path_(std::filesystem::path(log_path_).replace_filename(kTablesFile).string()) {}
 
 Result<void> RetentionWatch::refresh() {
-  struct stat info {};
+  struct stat info{};
   if (::stat(path_.c_str(), &info) != 0) return {Errc::backpressure, "tables.db is missing"};
   if (!db_ || info.st_ino != inode_) {
     db_.reset();

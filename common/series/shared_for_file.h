@@ -16,7 +16,7 @@ std::shared_ptr<T> shared_for_file(const std::string& path) {
   static std::mutex mutex;
   static std::map<std::pair<dev_t, ino_t>, std::weak_ptr<T>> all;
   auto fresh = std::make_shared<T>();
-  struct stat file {};
+  struct stat file{};
   if (::stat(path.c_str(), &file) != 0) return fresh;
   const std::lock_guard lock(mutex);
   std::erase_if(all, [](const auto& each) { return each.second.expired(); });

@@ -175,7 +175,7 @@ int open_checked(sqlite3_vfs* vfs, const char* name, sqlite3_file* handle, int f
   const int code = inner->xOpen(inner, name, file.inner(), flags, out);
   // With large sectors in the database, SQLite would also write the neighbours of each changed
   // page.
-  struct stat status {};
+  struct stat status{};
   if (is_wal) (void)::stat(name, &status);
   file.sector_bytes = static_cast<int>(std::clamp<blksize_t>(status.st_blksize, 512, 4096));
   if (file.inner()->pMethods != nullptr) file.pMethods = &kCheckedMethods;
@@ -190,7 +190,7 @@ int full_path(sqlite3_vfs* vfs, const char* name, int size, char* out) {
   const std::string_view path = name;
   const std::string file(path.substr(path.rfind('/') + 1));
   const std::string folder = std::string(path.substr(0, path.size() - file.size())) + ".";
-  struct stat owner {};
+  struct stat owner{};
   if (::geteuid() != 0 || ::stat(folder.c_str(), &owner) != 0 || owner.st_uid == 0)
     return inner->xFullPathname(inner, name, size, out);
   const int code = inner->xFullPathname(inner, folder.c_str(), size, out);

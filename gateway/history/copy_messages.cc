@@ -41,7 +41,7 @@ void items(auto& io, RecordPage& of) {
 
 template <typename Type>
 concept StoredRecord = std::same_as<Type, storage::EntryRange> ||
-    std::same_as<Type, storage::ChunkRecord> || std::same_as<Type, storage::Gap>;
+                       std::same_as<Type, storage::ChunkRecord> || std::same_as<Type, storage::Gap>;
 
 struct ItemWriter {
   void operator()(auto&... values) {

@@ -327,7 +327,7 @@ Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
 }
 
 // `limit` is Keep::raw or Keep::hourly.
-Result<void> expire_series(Job& job, const Retention& retention, Duration Keep::*limit, Ages& ages,
+Result<void> expire_series(Job& job, const Retention& retention, Duration Keep::* limit, Ages& ages,
                            const SeriesInfo& series) {
   DUNLIN_ASSIGN(auto keeps, keeps_of(job, retention, series));
   std::set<std::pair<Duration, bool>> limits;

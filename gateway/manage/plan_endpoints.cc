@@ -282,8 +282,7 @@ Result<json> delete_replacement(const PlanWriter& plan, const http::Request& req
 // Returns one text for the names that people take for the same, as the authority compares them.
 std::string folded_name(const std::string& name) {
   std::string text = lower(name);
-  std::ranges::replace_if(
-      text, [](char c) { return c == '_' || c == '.' || c == ' '; }, '-');
+  std::ranges::replace_if(text, [](char c) { return c == '_' || c == '.' || c == ' '; }, '-');
   return text;
 }
 

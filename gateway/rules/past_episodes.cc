@@ -113,7 +113,7 @@ Result<void> summarise(SqlResult& table, const rules::Condition& condition, Word
   for (const SqlValues& row : table.rows)
     all.push_back({condition, text(row, "node"), text(row, "summary"), text(row, "tags")});
   DUNLIN_TRY(wording.read_fields(all));
-  for (std::size_t i = 0; SqlValues & row : table.rows) {
+  for (std::size_t i = 0; SqlValues& row : table.rows) {
     const std::string state = text(row, "state");
     const Wording::Series& series = all[i++];
     const auto tense = state == "firing" ? Wording::Tense::fires : Wording::Tense::fired;

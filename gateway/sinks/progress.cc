@@ -13,7 +13,7 @@ namespace dunlin::gateway {
 namespace {
 
 // The column `entries` holds these sets, one after the other.
-constexpr IntervalSet Progress::*kSavedSets[] = {
+constexpr IntervalSet Progress::* kSavedSets[] = {
     &Progress::taken,    &Progress::skipped, &Progress::replayed, &Progress::to_erase,
     &Progress::replaced, &Progress::lost,    &Progress::partial};
 

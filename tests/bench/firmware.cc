@@ -52,7 +52,9 @@ constexpr const char *kFirstReading = "boot_to_first_replicated_reading", *kAnsw
 struct Window {
   Usage first, last;
   double readings = 0;  // readings that reached the gateway during the measurement
-  double per_second(double Usage::*field) const { return (last.*field - first.*field) / seconds(); }
+  double per_second(double Usage::* field) const {
+    return (last.*field - first.*field) / seconds();
+  }
   double seconds() const { return last.uptime - first.uptime; }
 };
 

@@ -128,7 +128,7 @@ double cpu_seconds_of(pid_t process) {
 double disk_bytes_of(const std::string& folder) {
   double bytes = 0;
   for (const auto& file : std::filesystem::recursive_directory_iterator(folder)) {
-    struct stat status {};
+    struct stat status{};
     if (::lstat(file.path().c_str(), &status) == 0 && S_ISREG(status.st_mode))
       bytes += static_cast<double>(std::min<std::int64_t>(status.st_size, status.st_blocks * 512));
   }

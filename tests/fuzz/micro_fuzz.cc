@@ -26,7 +26,7 @@ class Attack {
   }
 
   void run() {
-    static constexpr void (Attack::*kOperations[])() = {
+    static constexpr void (Attack::* kOperations[])() = {
         &Attack::restart,      &Attack::append,       &Attack::poll,
         &Attack::acknowledge,  &Attack::tell_time,    &Attack::send_unsigned,
         &Attack::damage_flash, &Attack::forge_record, &Attack::forge_credentials};

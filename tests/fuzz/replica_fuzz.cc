@@ -74,7 +74,7 @@ class Machine {
 
  private:
   void operate() {
-    static constexpr void (Machine::*kOperations[])() = {
+    static constexpr void (Machine::* kOperations[])() = {
         &Machine::append,       &Machine::append,   &Machine::answer,    &Machine::answer,
         &Machine::pass_time,    &Machine::hello,    &Machine::vector,    &Machine::fetch,
         &Machine::segments,     &Machine::segments, &Machine::raw,       &Machine::link,

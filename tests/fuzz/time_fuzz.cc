@@ -21,5 +21,5 @@ void dunlin::fuzz::take(ByteView input) {
   const auto time = format->parse(text);
   // A time zone's offset is less than a week.
   const std::int64_t limit = kYear10000 + 8 * kDay * 1'000'000;
-  DUNLIN_CHECK(!time.ok() || (*time<limit&& * time> - limit));
+  DUNLIN_CHECK(!time.ok() || (*time < limit && *time > -limit));
 }

@@ -13,8 +13,7 @@ Result<query::RowWriter::Format> format_of(const http::Request& request) {
 }
 
 void add_note_header(http::Response& response, std::string note) {
-  std::ranges::replace_if(
-      note, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  std::ranges::replace_if(note, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
   if (!note.empty()) response.headers.emplace_back("Dunlin-Incomplete", note);
 }
 

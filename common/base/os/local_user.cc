@@ -72,7 +72,7 @@ bool may_connect(uid_t user, const std::string& socket) {
   if (missing) return false;
   const std::vector<gid_t> groups = groups_of(user);
   for (mode_t needed = S_IWOTH;; needed = S_IXOTH, path = path.parent_path()) {
-    struct stat info {};
+    struct stat info{};
     if (::stat(path.c_str(), &info) != 0) return false;
     const int shift = info.st_uid == user ? 6 : std::ranges::count(groups, info.st_gid) > 0 ? 3 : 0;
     if ((info.st_mode >> shift & needed) == 0) return false;

@@ -64,7 +64,7 @@ void reserve_private_file(const std::string& path) {
 }
 
 void close_to_others(const std::string& path, mode_t kept) {
-  struct stat info {};
+  struct stat info{};
   if (::lstat(path.c_str(), &info) != 0 || !(S_ISREG(info.st_mode) || S_ISDIR(info.st_mode)))
     return;
   const mode_t taken = info.st_mode & 077 & ~kept;

@@ -18,7 +18,7 @@ constexpr char kPart[] = ".part";
 constexpr std::uint64_t kSyncEvery = 256 * 1024;
 
 std::optional<std::uint64_t> size_of(const std::string& path) {
-  struct stat status {};
+  struct stat status{};
   if (::stat(path.c_str(), &status) != 0) return std::nullopt;
   return static_cast<std::uint64_t>(status.st_size);
 }
@@ -63,7 +63,7 @@ void Blobs::keep_only(const std::set<Hash>& kept, Duration age) {
   while (const dirent* const entry = ::readdir(folder.get())) {
     const Result<Hash> hash = hash_from(std::string_view(entry->d_name).substr(0, 64));
     const std::string file = folder_ + "/" + entry->d_name;
-    struct stat status {};
+    struct stat status{};
     if (!hash.ok() || kept.contains(*hash) || ::stat(file.c_str(), &status) != 0) continue;
     if (age == Duration() || std::chrono::seconds(status.st_mtime) + age < Duration(utc_now()))
       (void)::unlink(file.c_str());

@@ -48,7 +48,7 @@ Result<MappedFile> MappedFile::open(const std::string& path, std::optional<std::
 
 Result<Bytes> read_part(const std::string& path, Range range) {
   const FileDescriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
-  struct stat status {};
+  struct stat status{};
   if (fd.get() < 0 || ::fstat(fd.get(), &status) != 0) return os_error(path);
   if (!S_ISREG(status.st_mode)) return {Errc::io, path + " is not a regular file"};
   const auto size = static_cast<std::uint64_t>(status.st_size);
@@ -71,7 +71,7 @@ Result<void> replace_file(const std::string& path, std::string_view text, unsign
 Result<void> overwrite(const std::string& path, ByteView content, unsigned mode) {
   const FileDescriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, mode));
   const int fd = file.get();
-  struct stat status {};
+  struct stat status{};
   if (fd < 0 || ::fstat(fd, &status) != 0) return os_error(path);
   const std::vector<std::size_t> offsets = differing_blocks(fd, content);
   for (const std::size_t block : offsets) {

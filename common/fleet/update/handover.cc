@@ -12,8 +12,7 @@ constexpr std::uint64_t kSecondsMax = 7 * 24 * 3600;
 
 std::string one_line(std::string text, std::size_t size_max) {
   text.resize(std::min(text.size(), size_max));
-  std::ranges::replace_if(
-      text, [](char c) { return c < ' ' || c >= 0x7f; }, ' ');
+  std::ranges::replace_if(text, [](char c) { return c < ' ' || c >= 0x7f; }, ' ');
   return text;
 }
 

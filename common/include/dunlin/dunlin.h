@@ -64,14 +64,10 @@ typedef struct dunlin_value {
 #define DUNLIN_ZERO_TERMINATED ((size_t)-1)
 
 /* Initialisers, as in: dunlin_value fields[] = {DUNLIN_REAL_VALUE("temperature", 21.5)}; */
-#define DUNLIN_INTEGER_VALUE(name, x) \
-  { name, DUNLIN_INTEGER, x, 0, NULL, 0 }
-#define DUNLIN_REAL_VALUE(name, x) \
-  { name, DUNLIN_REAL, 0, x, NULL, 0 }
-#define DUNLIN_TEXT_VALUE(name, x) \
-  { name, DUNLIN_TEXT, 0, 0, x, DUNLIN_ZERO_TERMINATED }
-#define DUNLIN_TAG_VALUE(name, x) \
-  { name, DUNLIN_TAG, 0, 0, x, DUNLIN_ZERO_TERMINATED }
+#define DUNLIN_INTEGER_VALUE(name, x) {name, DUNLIN_INTEGER, x, 0, NULL, 0}
+#define DUNLIN_REAL_VALUE(name, x) {name, DUNLIN_REAL, 0, x, NULL, 0}
+#define DUNLIN_TEXT_VALUE(name, x) {name, DUNLIN_TEXT, 0, 0, x, DUNLIN_ZERO_TERMINATED}
+#define DUNLIN_TAG_VALUE(name, x) {name, DUNLIN_TAG, 0, 0, x, DUNLIN_ZERO_TERMINATED}
 
 /* A table of values. The caller owns it, and passes it to dunlin_free(). It outlives its handle. */
 typedef struct dunlin_result {

@@ -99,7 +99,9 @@ class [[nodiscard]] Result : public detail::Status {
   Result(T value) : value_(std::move(value)) {}  // NOLINT: implicit
   Result(const Error& error) : Status(error) {}  // NOLINT: implicit
   Result(Errc code, std::string_view context) : Status(code, context) {}
-  Result(const Result& other) requires std::is_copy_constructible_v<T> : Status(other) {
+  Result(const Result& other)
+    requires std::is_copy_constructible_v<T>
+      : Status(other) {
     if (ok()) new (&value_) T(other.value_);
   }
   Result(Result&& other) noexcept : Status(other) {

@@ -23,7 +23,7 @@ std::string mark_file(const std::string& data_dir) {
 // Returns one line, or "" if the boot or the file is unknown.
 std::string present_mark(const std::string& data_dir) {
   const Result<std::string> boot = read_small_file("/proc/sys/kernel/random/boot_id");
-  struct stat file {};
+  struct stat file{};
   if (!boot.ok() || ::stat(log_file_in(data_dir).c_str(), &file) != 0) return "";
   return std::to_string(file.st_ino) + " " + std::to_string(file.st_ctim.tv_sec) + " " +
          std::to_string(file.st_ctim.tv_nsec) + " " + *boot;
@@ -40,14 +40,14 @@ std::string ticket_file(std::string_view mark) {
 // so that of another user proves nothing.
 bool use_up_ticket(std::string_view mark) {
   const std::string path = ticket_file(mark);
-  struct stat ticket {};
+  struct stat ticket{};
   return ::lstat(path.c_str(), &ticket) == 0 && ::unlink(path.c_str()) == 0 &&
          ticket.st_uid == ::geteuid();
 }
 
 // A ticket on a disk could be rolled back together with the data directory.
 void leave_ticket(std::string_view mark) {
-  struct statfs folder {};
+  struct statfs folder{};
   if (::statfs(kTicketFolder, &folder) != 0 || folder.f_type != TMPFS_MAGIC) return;
   const FileDescriptor ticket(
       ::open(ticket_file(mark).c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));

@@ -237,7 +237,7 @@ class WideExport {
 
   // A heading names the stream, the device and the tags only where that tells columns apart.
   Words headings() const {
-    const auto differ = [this](std::string SheetColumn::*member) {
+    const auto differ = [this](std::string SheetColumn::* member) {
       return std::ranges::any_of(
           columns_, [&](const auto& each) { return each.*member != columns_[0].*member; });
     };

@@ -202,8 +202,7 @@ class TimeRewrite {
   Result<void> check_layouts(const Side& date, const Side& other, bool orders) {
     constexpr std::string_view kDay = "0000-00-00", kClock = "00:00:00";
     std::string layout = other.text() ? *other.text() : other.layout;
-    std::ranges::replace_if(
-        layout, [](char c) { return c >= '0' && c <= '9'; }, '0');
+    std::ranges::replace_if(layout, [](char c) { return c >= '0' && c <= '9'; }, '0');
     if (layout == date.layout || converted_.contains(other.first)) return {};
     const bool is_column =
         other.holds == Holds::any || (other.holds == Holds::text && orders && !other.text());

@@ -80,7 +80,7 @@ class CorrectionWatch::Impl {
  private:
   // Leaves the file closed after an error, so that its cursors do not count.
   Result<void> read_tables() {
-    struct stat info {};
+    struct stat info{};
     const bool exists = ::stat(path_.c_str(), &info) == 0 && info.st_size > 0;
     const auto read = [&]() -> Result<void> {
       if (!db_ || info.st_ino != file_) {

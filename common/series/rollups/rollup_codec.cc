@@ -89,9 +89,9 @@ class RollupWriter {
   // Writes numbers that have at most these decimals, but for errors of rounding.
   void reals(const Rows& rows, std::size_t decimals, const std::function<double(Of)>& number) {
     const auto scaled = [&](Of row) { return number(row) * kPowersOfTen[decimals]; };
-    const bool fit = decimals < kPowersOfTen.size() && std::ranges::all_of(rows, [&](auto* row) {
-                       return std::abs(scaled(*row)) < 0x1p62;
-                     });
+    const bool fit =
+        decimals < kPowersOfTen.size() &&
+        std::ranges::all_of(rows, [&](auto* row) { return std::abs(scaled(*row)) < 0x1p62; });
     out_.push_back(fit ? static_cast<std::uint8_t>(decimals) : kNoDecimals);
     ints(rows, [&](Of row) -> std::int64_t {
       return fit ? std::llround(scaled(row)) : std::bit_cast<std::int64_t>(number(row));

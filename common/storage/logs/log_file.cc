@@ -31,7 +31,7 @@ auto open_readable(const std::string& path, Open open) -> decltype(open(path)) {
   auto opened = open(uri_of(path, false));
   if (opened.ok() || opened.error().code != Errc::io) return opened;
 
-  struct statvfs medium {};
+  struct statvfs medium{};
   if (::statvfs(path.c_str(), &medium) == 0 && (medium.f_flag & ST_RDONLY) != 0) {
     if (!database_exists(path + "-wal")) return open(uri_of(path, true));
     return Error{Errc::io, path +

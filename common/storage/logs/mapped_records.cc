@@ -53,7 +53,7 @@ MappedRecords::~MappedRecords() {
 
 Result<MappedRecords> MappedRecords::open(const std::string& path, std::size_t bytes_max) {
   FileDescriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
-  struct stat info {};
+  struct stat info{};
   if (file.get() < 0 || ::fstat(file.get(), &info) != 0) return os_error(path);
   MappedRecords out(std::move(file), bytes_max);
   const auto mapped =
@@ -163,7 +163,7 @@ bool MappedRecords::replace(std::span<const ByteView> records) {
 
 // A file system reuses the number of an inode at once, but not its time of birth.
 std::uint64_t MappedRecords::identity() const {
-  struct statx info {};
+  struct statx info{};
   ::statx(file_.get(), "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &info);
   const std::uint64_t born =
       static_cast<std::uint64_t>(info.stx_btime.tv_sec) * 1'000'000'000 + info.stx_btime.tv_nsec;

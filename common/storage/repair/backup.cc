@@ -61,7 +61,7 @@ Result<KnownLosses> verify_copy(const std::string& path) {
 
 // The links of another user may lead to secrets, which a restore would then give to that user.
 bool may_follow_links_in(const fs::path& folder) {
-  struct stat info {};
+  struct stat info{};
   return ::stat(folder.c_str(), &info) == 0 && info.st_uid == ::geteuid();
 }
 
@@ -125,7 +125,7 @@ Result<void> copy_node(
     return {Errc::not_found,
             from.string() + " is neither a data directory nor a complete snapshot"};
   DUNLIN_TRY(check_data_format(from));
-  struct stat owner {};
+  struct stat owner{};
   if ((::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) || ::stat(to.c_str(), &owner) != 0)
     return cannot_make(to);
   std::error_code error;
@@ -223,8 +223,7 @@ Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& fold
 std::uint64_t room_lacking(const fs::path& data_dir, fs::path folder, std::uint64_t reserve,
                            unsigned count) {
   std::error_code error;
-  struct stat source {
-  }, target{};
+  struct stat source{}, target{};
   for (folder = fs::absolute(folder, error);
        ::stat(folder.c_str(), &target) != 0 && folder.has_relative_path();)
     folder = folder.parent_path();

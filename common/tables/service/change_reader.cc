@@ -56,7 +56,7 @@ Result<RowEvent> event_of(const std::string& table, const storage::Statement& li
 }  // namespace
 
 Result<void> ChangeReader::open() {
-  struct stat info {};
+  struct stat info{};
   const ino_t now = ::stat(path_.c_str(), &info) == 0 ? info.st_ino : 0;
   if (db_ && now == file_) return {};
   db_.reset();

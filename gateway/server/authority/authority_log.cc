@@ -22,7 +22,7 @@ namespace {
 // Derives an epoch from the inode and change time of an empty file, which no copy can preserve.
 Result<Epoch> epoch_of_copy(const std::string& log_file, bool renews = false) {
   const std::string path = std::filesystem::path(log_file).replace_extension("epoch");
-  struct stat info {};
+  struct stat info{};
   if (renews || ::stat(path.c_str(), &info) != 0) {
     DUNLIN_TRY(security::write_private_file(path, ""));
     if (::stat(path.c_str(), &info) != 0) return os_error(path);

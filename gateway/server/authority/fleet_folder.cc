@@ -93,7 +93,7 @@ std::string user_name() {
 bool append_whole(const std::string& path, std::string_view text) {
   const FileDescriptor file(
       ::open(path.c_str(), O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
-  struct stat before {};
+  struct stat before{};
   if (::fstat(file.get(), &before) != 0 || !S_ISREG(before.st_mode) || before.st_nlink != 1)
     return false;
   if (::write(file.get(), text.data(), text.size()) == std::ssize(text) && ::fsync(file.get()) == 0)
@@ -589,7 +589,7 @@ Result<void> Fleet::publish() && {
 Result<std::string> Fleet::rights_stamp() {
   DUNLIN_ASSIGN(const auto gone, revocations());
   DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
-  struct stat file {};
+  struct stat file{};
   std::ignore = ::lstat((broker_folder().path() + "/acl").c_str(), &file);
   return std::string(kRevision) + (is_recovering(folder_) ? " recovering " : " ") +
          me.node().to_string() + " " + std::to_string(gone.size()) + " " +

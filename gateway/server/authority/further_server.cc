@@ -22,7 +22,7 @@ constexpr char kRegistrationLabel[] = "dunlin/1 registration", kStateLabel[] = "
 
 // Returns the second in which a file was last written, or 0.
 std::int64_t changed_at(const std::string& path) {
-  struct stat file {};
+  struct stat file{};
   return ::stat(path.c_str(), &file) == 0 ? file.st_mtime : 0;
 }
 

@@ -30,7 +30,7 @@ bool set_thread_user(uid_t user) {
 
 OwnedFolder::OwnedFolder(const std::string& path)
     : folder_(::open(path.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC)), path_(path) {
-  struct stat info {};
+  struct stat info{};
   switched_ = ::geteuid() == 0 && ::fstat(folder_.get(), &info) == 0 && info.st_uid != 0;
   if (!switched_) return;
   path_ = "/proc/self/fd/" + std::to_string(folder_.get());

@@ -115,7 +115,7 @@ class ServerUpdates {
 
   // Returns a text that changes with the list of servers and the access list. Thread-safe.
   std::string stamp() const {
-    struct stat file {};
+    struct stat file{};
     std::ignore = ::lstat((OwnedFolder(folder_ + "/broker").path() + "/acl").c_str(), &file);
     return std::to_string(file.st_size) + " " + std::to_string(file.st_ctim.tv_sec) + "." +
            std::to_string(file.st_ctim.tv_nsec);

@@ -114,7 +114,7 @@ struct Broker {
 Broker& broker = *new Broker;  // OpenSSL may call us while the process ends
 
 FileStamp stamp_of_list() {
-  struct stat file {};
+  struct stat file{};
   std::ignore = ::stat(broker.path.c_str(), &file);
   return {file.st_ino, file.st_size, file.st_ctim.tv_sec, file.st_ctim.tv_nsec};
 }

@@ -49,7 +49,7 @@ Result<void> copy_file(const std::string& from, const std::string& to, unsigned 
 }
 
 Result<std::uint64_t> size_of(const std::string& path) {
-  struct stat status {};
+  struct stat status{};
   if (::stat(path.c_str(), &status) != 0) return os_error(path);
   return static_cast<std::uint64_t>(status.st_size);
 }

@@ -48,7 +48,7 @@ namespace fs = std::filesystem;
 
 // Returns the user of a gateway that has fewer rights than this process, or else kNoUser.
 uid_t foreign_user(const fs::path& data_dir) {
-  struct stat info {};
+  struct stat info{};
   return ::stat(data_dir.c_str(), &info) == 0 && info.st_uid != ::geteuid() && info.st_uid != 0
              ? info.st_uid
              : kNoUser;
@@ -206,7 +206,7 @@ void restore_group(const fs::path& settings) {
   std::error_code error;
   for (fs::recursive_directory_iterator each(settings, error), end; each != end;
        each.increment(error)) {
-    struct stat info {};
+    struct stat info{};
     if (dunlin != nullptr && ::lstat(each->path().c_str(), &info) == 0 && info.st_gid != 0 &&
         ::lchown(each->path().c_str(), kNoUser, dunlin->gr_gid) != 0)
       return;
@@ -336,7 +336,7 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
 
 // Fills an empty folder. Returns in how many places damage had destroyed readings.
 Result<std::uint64_t> write_backup(const Installation& from, const fs::path& folder) {
-  struct stat info {};
+  struct stat info{};
   ::chmod(folder.c_str(), 0700);
   if (::stat(folder.c_str(), &info) != 0) return os_error(folder);
   if ((info.st_mode & 077) != 0)
@@ -402,7 +402,7 @@ Result<fs::path> safe_folder(const fs::path& folder, uid_t user) {
                                           " or a folder above it"};
   if (user != kNoUser && can_redirect(user, folder.parent_path())) return unsafe;
   if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return os_error(folder);
-  struct stat info {};
+  struct stat info{};
   if (::lstat(folder.c_str(), &info) != 0) return os_error(folder);
   if (user == kNoUser) return folder;
   // In a shared folder, the sticky bit keeps other writers from replacing the backups.

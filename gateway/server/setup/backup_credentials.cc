@@ -33,7 +33,7 @@ Result<std::string> read_foreign_file(const fs::path& path,
                                       std::size_t bytes_max = kCredentialBytesMax) {
   const FileDescriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
   if (file.get() < 0 && (errno == ENOENT || errno == ELOOP)) return std::string();
-  struct stat info {};
+  struct stat info{};
   if (file.get() < 0 || ::fstat(file.get(), &info) != 0) return os_error(path);
   const auto size = static_cast<std::size_t>(info.st_size);
   if (!S_ISREG(info.st_mode) || size > bytes_max) return std::string();

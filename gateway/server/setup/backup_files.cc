@@ -31,7 +31,7 @@ Result<void> copy_tree(const fs::path& from, const fs::path& to, const Omitted& 
   const std::string name = from.filename();
   if (name.find(".db-") != std::string::npos || name.ends_with(".pid")) return {};
   if (std::ranges::any_of(omitted.paths, std::bind_front(is_within, from))) return {};
-  struct stat info {};
+  struct stat info{};
   if (::lstat(from.c_str(), &info) != 0) return os_error(from);
   const bool of_broker = from.parent_path().filename() == "broker";
   if (of_broker && !S_ISREG(info.st_mode)) return {};
@@ -92,7 +92,7 @@ Result<void> copy_authority(const fs::path& from, const fs::path& to) {
 Result<void> write_gateway_file(const fs::path& gateway, const char* name, std::string_view text) {
   const std::string path = gateway / name;
   DUNLIN_TRY(security::write_private_file(path, text));
-  struct stat owner {};
+  struct stat owner{};
   if (::stat(gateway.c_str(), &owner) != 0 ||
       (::lchown(path.c_str(), owner.st_uid, owner.st_gid) != 0 && errno != EPERM))
     return os_error(path);

@@ -96,7 +96,7 @@ std::vector<fs::path> BackupFolder::list() const {
   std::error_code error;
   for (fs::directory_iterator each(folder, error), end; each != end; each.increment(error)) {
     const std::string name = each->path().filename();
-    struct stat info {};
+    struct stat info{};
     if ((::fnmatch(dated.c_str(), name.c_str(), 0) == 0 ||
          ::fnmatch(with_losses.c_str(), name.c_str(), 0) == 0) &&
         ::lstat(each->path().c_str(), &info) == 0 && S_ISDIR(info.st_mode) &&

@@ -81,7 +81,7 @@ Result<void> write_settings(const fs::path& path, const std::string& text) {
 // Gives a folder and its contents to a user, since a copy may have lost its owners. Never enters a
 // folder that the user owns already, where the user could replace a folder by a link meanwhile.
 Result<void> give_tree(const fs::path& path, uid_t user) {
-  struct stat info {};
+  struct stat info{};
   if (::lstat(path.c_str(), &info) != 0) return os_error(path);
   if (info.st_uid == user) return {};
   if (S_ISDIR(info.st_mode)) {
@@ -341,7 +341,7 @@ class FleetServer {
 
   Result<void> separate_users() const {
     const char* const dir = paths_.config.c_str();
-    struct stat info {};
+    struct stat info{};
     if (::stat(dir, &info) != 0 || (info.st_uid == kGatewayUser && ::chown(dir, 0, 0) != 0) ||
         ::chmod(dir, (info.st_mode & 0755) | 0011) != 0 ||
         ::chown(paths_.run.c_str(), 0, kGatewayUser) != 0 || ::chmod(paths_.run.c_str(), 0750) != 0)

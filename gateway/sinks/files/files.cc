@@ -90,7 +90,7 @@ std::string day_name(std::optional<UtcMicros> time, UtcMicros now) {
 // Returns the mode for the files of a sink. The owner shares a folder with its group by giving it
 // the set-group-id bit, which new folders in it inherit.
 mode_t file_mode_in(const std::filesystem::path& folder) {
-  struct stat info {};
+  struct stat info{};
   return ::stat(folder.c_str(), &info) == 0 && (info.st_mode & S_ISGID) != 0 ? 0660 : 0600;
 }
 

@@ -58,8 +58,7 @@ Result<std::unique_ptr<PgConnection>> PgConnection::open(const Parameters& param
   PGconn* const connection = made->connection_.get();
   if (PQstatus(connection) != CONNECTION_OK || PQsetnonblocking(connection, 1) != 0)
     return made->lost();
-  PQsetNoticeProcessor(
-      connection, [](void*, const char*) {}, nullptr);
+  PQsetNoticeProcessor(connection, [](void*, const char*) {}, nullptr);
   // Makes the server notice a gateway that has vanished, and release its locks.
   DUNLIN_TRY(
       made->run("SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET "

@@ -100,9 +100,8 @@ class CorrectedSink : public FedByGateway {
     }
     for (const Member* const gateway : {gateway_, &second}) {
       EXPECT_TRUE(has_followed(*gateway));
-      EXPECT_TRUE(eventually([&] {
-        return gateway->dunlin({"sink", "check"}).code == 0;
-      })) << gateway->dunlin({"sink", "check"}).text;
+      EXPECT_TRUE(eventually([&] { return gateway->dunlin({"sink", "check"}).code == 0; }))
+          << gateway->dunlin({"sink", "check"}).text;
       EXPECT_EQ(problems_of(*gateway, "sink_not_corrected"), "");
     }
     EXPECT_EQ(ask_("SELECT count(*) FROM dunlin.stream_other"), "3");

@@ -66,9 +66,8 @@ class SpecialStreamsInSink : public FedByGateway {
                  std::to_string(hour_ago_ * 1'000'000 + n) + "000\n";
       }
       ASSERT_EQ(http_post(pump.http_port(), "/write?db=home", lines).value().status, 204);
-      ASSERT_TRUE(eventually([&] {
-        return gateway_->dunlin({"command", "run", "pump", "flush"}).code == 0;
-      }));
+      ASSERT_TRUE(eventually(
+          [&] { return gateway_->dunlin({"command", "run", "pump", "flush"}).code == 0; }));
       EXPECT_SOON(
           std::to_string(gateway_->sql_integer("SELECT sum(count) FROM series('air', 'n', '1h')")),
           std::to_string(n));

@@ -73,7 +73,7 @@ class Fleet {
     run_all();
     finish();
     out_.core_seconds = number(static_cast<std::uint64_t>(std::clock() - began)) / CLOCKS_PER_SEC;
-    struct rusage usage {};
+    struct rusage usage{};
     ::getrusage(RUSAGE_SELF, &usage);
     out_.rss_bytes = static_cast<double>(usage.ru_maxrss) * 1024;
     return std::move(out_);
@@ -220,7 +220,7 @@ class Fleet {
   }
 
   static FleetTraffic difference(const Totals& from, const Totals& to, double divisor) {
-    const auto mean = [&](double FleetTraffic::*field) {
+    const auto mean = [&](double FleetTraffic::* field) {
       return (to.traffic.*field - from.traffic.*field) / divisor;
     };
     return {mean(&FleetTraffic::messages_up), mean(&FleetTraffic::bytes_up),

@@ -14,7 +14,7 @@ double seconds_of(Duration length) {
   return std::chrono::duration<double>(length).count();
 }
 
-std::string lag_text(const Spread& lag, double Spread::*part) {
+std::string lag_text(const Spread& lag, double Spread::* part) {
   return lag.count == 0 ? "-" : seconds_text(lag.*part);
 }
 

@@ -144,7 +144,7 @@ std::string lag(const FleetRun& run) {
                       "How long what was cut at that time took to a gateway's disk. Logarithmic.",
                       seconds_text);
   plot.ticks = {0.001, 0.01, 0.1, 1, 10, 60, 600, 3600, 6 * 3600, 86400, 7 * 86400, 30 * 86400};
-  const auto part = [](double Spread::*of) {
+  const auto part = [](double Spread::* of) {
     return [of](const FleetPoint& p) {
       return p.lag.count > 0 ? std::optional(p.lag.*of) : std::nullopt;
     };
@@ -155,12 +155,12 @@ std::string lag(const FleetRun& run) {
   return draw(plot);
 }
 
-std::string traffic(const FleetRun& run, const std::string& who, FleetTraffic FleetPoint::*node) {
+std::string traffic(const FleetRun& run, const std::string& who, FleetTraffic FleetPoint::* node) {
   const double length = std::chrono::duration<double, std::ratio<3600>>(run.plan.interval).count();
   Plot plot = plot_of(run, "Traffic of " + who, "MQTT packets, as bytes in an hour. Logarithmic.",
                       bytes_text);
   for (double tick = 1; tick < 1e15; tick *= 10) plot.ticks.push_back(tick);
-  const auto an_hour = [&](double FleetTraffic::*bytes) {
+  const auto an_hour = [&](double FleetTraffic::* bytes) {
     return [=](const FleetPoint& p) { return std::optional(p.*node.*bytes / length); };
   };
   add(plot, run, "sends", an_hour(&FleetTraffic::bytes_up));

@@ -257,9 +257,8 @@ TEST(DeskInputs, AGatewayRunsItsOwnAlsoAfterARestart) {
   desk.gateway.stop();
   DUNLIN_ASSERT_OK(desk.gateway.start());
   EXPECT_TRUE(eventually(posts));
-  EXPECT_TRUE(eventually([&] {
-    return desk.gateway.dunlin({"input", "test", "gateway", "doors"}).code == 0;
-  }));
+  EXPECT_TRUE(eventually(
+      [&] { return desk.gateway.dunlin({"input", "test", "gateway", "doors"}).code == 0; }));
   EXPECT_THAT(desk.gateway.dunlin({"input", "list", "gateway"}).text, Not(HasSubstr("host")));
   EXPECT_THAT(desk.gateway.dunlin({"setting", "diff"}).text, Not(HasSubstr("input.doors")));
 }

@@ -146,7 +146,9 @@ TEST(Interests, InvalidConfigurationIsReportedAndChangesNothing) {
   ASSERT_TRUE(cells.say(cells.pump, 50));
   EXPECT_TRUE(cells.displays(50, 0));
   const std::string config = cells.display.config();
-  { std::ofstream(config, std::ios::app) << "[node]\n"; }
+  {
+    std::ofstream(config, std::ios::app) << "[node]\n";
+  }
   cells.display.process().kill(SIGHUP);
   EXPECT_TRUE(eventually([&] { return !cells.display.events("not_reloaded").empty(); }));
   ASSERT_TRUE(cells.say(cells.pump, 50));

@@ -566,9 +566,8 @@ TEST(ManageMistakes, ADevicesNameIsNoLabel) {
   const test::Desk desk(fleet);
   for (const char* name : {"a", "b"}) fleet.add_agent(name);
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(test::eventually([&] {
-    return desk.gateway.dunlin({"label", "add", "a,b", "north"}).code == 0;
-  }));
+  ASSERT_TRUE(test::eventually(
+      [&] { return desk.gateway.dunlin({"label", "add", "a,b", "north"}).code == 0; }));
   EXPECT_THAT(desk.gateway.dunlin({"label", "add", "a", "b", "south"}).text,
               testing::HasSubstr("b is a device"));
   EXPECT_EQ(desk.gateway.sql_integer("SELECT count(*) FROM fleet_labels"), 2);
@@ -584,9 +583,8 @@ TEST(ManageMistakes, ALongSleepNeedsAConfirmation) {
   const auto rows = [&](const std::string& table) {
     return desk.gateway.sql_integer("SELECT count(*) FROM " + table);
   };
-  ASSERT_TRUE(test::eventually([&] {
-    return said({"label", "add", "a,weekly", "x"}) == "Saved.\n";
-  }));
+  ASSERT_TRUE(
+      test::eventually([&] { return said({"label", "add", "a,weekly", "x"}) == "Saved.\n"; }));
   const auto asks = testing::ContainsRegex("unreachable for 7 days.*--yes");
   EXPECT_THAT(
       said({"setting", "set", "a", "link.send_interval=1w", "link.disconnect=true", "--force"}),

@@ -466,9 +466,8 @@ TEST_F(Membership, ADeviceRunsNoCommandOfARevokedGatewayAndGetsANewState) {
     return member.get("/v1/status").body.find(text) != std::string::npos;
   };
   ASSERT_TRUE(thief.start().ok() && a.start().ok());
-  ASSERT_TRUE(test::eventually([&] {
-    return thief.dunlin({"command", "run", "a", "flush"}).code == 0;
-  }));
+  ASSERT_TRUE(
+      test::eventually([&] { return thief.dunlin({"command", "run", "a", "flush"}).code == 0; }));
   a.stop();
   const std::string id =
       thief.dunlin({"command", "run", "--timeout", "0", "a", "mark"}).text.substr(8, 14);
@@ -492,9 +491,8 @@ TEST_F(Membership, ADeviceRunsNoCommandOfARevokedGatewayAndGetsANewState) {
   EXPECT_TRUE(test::eventually([&] { return !stores_command(); })) << heir.log();
   EXPECT_TRUE(
       test::eventually([&] { return !shows(a, "not_managed") && !shows(watch, "not_managed"); }));
-  EXPECT_TRUE(test::eventually([&] {
-    return heir.dunlin({"command", "run", "a", "flush"}).code == 0;
-  }));
+  EXPECT_TRUE(
+      test::eventually([&] { return heir.dunlin({"command", "run", "a", "flush"}).code == 0; }));
   EXPECT_FALSE(std::filesystem::exists(mark));
 }
 

@@ -75,7 +75,9 @@ TEST(Service, SaysThatItReloadsAndMakesProgress) {
        {"RELOADING=1\nMONOTONIC_USEC=", "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=60000000", "READY=1"})
     EXPECT_TRUE(manager.hears(state)) << state;
   // If the new configuration is invalid, the program reports at once that it is ready again.
-  { std::ofstream(a.config(), std::ios::app) << "[node]\n"; }
+  {
+    std::ofstream(a.config(), std::ios::app) << "[node]\n";
+  }
   a.process().kill(SIGHUP);
   for (const char* state : {"RELOADING=1", "READY=1"}) EXPECT_TRUE(manager.hears(state)) << state;
   EXPECT_EQ(a.events("started").size(), 2u);

@@ -117,9 +117,8 @@ TEST(SharedTables, AnAgentPutsAKeyThatTheFleetReads) {
   EXPECT_EQ(tables.van.dunlin({"kv", "put", "other", "1"}).code, 0);
   EXPECT_EQ(get(tables.van, "config/interval").text, "-10s");
   // A later write may arrive before an earlier one.
-  EXPECT_TRUE(after_replication([&] {
-    return tables.north.dunlin({"kv", "list"}).text == "config/interval\nother\n";
-  }));
+  EXPECT_TRUE(after_replication(
+      [&] { return tables.north.dunlin({"kv", "list"}).text == "config/interval\nother\n"; }));
   EXPECT_EQ(get(tables.north, "other").text, "1");
   EXPECT_EQ(get(tables.north, "config/interval").text, "-10s");
   EXPECT_EQ(tables.north.dunlin({"kv", "list", "config/"}).text, "config/interval\n");
@@ -327,9 +326,8 @@ TEST(SharedTables, AFileCarriesChangesAndReadingsBetweenIslands) {
   EXPECT_THAT(bring(tables.van), HasSubstr("only a gateway"));
   EXPECT_THAT(bring(tables.north), HasSubstr(", 0 refused"));
   EXPECT_THAT(bring(tables.north), testing::StartsWith("0 segments stored"));
-  EXPECT_TRUE(after_replication([&] {
-    return tables.north.dunlin({"kv", "list"}).text == "from/south\nfrom/van\n";
-  }));
+  EXPECT_TRUE(after_replication(
+      [&] { return tables.north.dunlin({"kv", "list"}).text == "from/south\nfrom/van\n"; }));
   EXPECT_EQ(tables.north.readings(), 1);
 
   DUNLIN_FLEET(strangers);
@@ -467,9 +465,8 @@ TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {
     return gateway.dunlin({"table", "migrate", folder, flag}).text;
   };
   const auto schema_says = [&](const std::string& text) {
-    return after_replication([&] {
-      return gateway.dunlin({"table", "schema"}).text.find(text) != text.npos;
-    });
+    return after_replication(
+        [&] { return gateway.dunlin({"table", "schema"}).text.find(text) != text.npos; });
   };
   std::filesystem::create_directory(folder + "/001_stock");
   put("001_stock/migration.sql",

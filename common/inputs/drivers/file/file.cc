@@ -67,7 +67,7 @@ bool still_has(int file, const std::string& tail, std::uint64_t end) {
 }
 
 bool was_just_written(const std::string& path) {
-  struct stat file {};
+  struct stat file{};
   return ::stat(path.c_str(), &file) == 0 && utc_now() / 1'000'000 - file.st_mtime < 60;
 }
 
@@ -263,8 +263,7 @@ class Replay {
   };
   // Returns whether to switch to the new file. A writer may append to the rotated one for a while.
   bool is_superseded(int file, Successor& successor) {
-    struct stat open {
-    }, named{};
+    struct stat open{}, named{};
     if (::fstat(file, &open) != 0 || ::stat(options_.file.c_str(), &named) != 0 ||
         (open.st_ino == named.st_ino && open.st_dev == named.st_dev) || !successor_has_rows())
       return false;
@@ -542,7 +541,7 @@ class PatternReplay {
     std::vector<Match> changed;
     std::map<std::string, Version> present;
     for (const char* const path : std::span(found.gl_pathv, found.gl_pathc)) {
-      struct stat file {};
+      struct stat file{};
       if (::stat(path, &file) != 0 || !S_ISREG(file.st_mode)) continue;
       const Version version{nanos(file.st_mtim), nanos(file.st_ctim), file.st_size};
       if ((present[path] = read_[path]) != version) changed.emplace_back(version, path);

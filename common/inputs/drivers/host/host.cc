@@ -218,7 +218,7 @@ class HostInput final : public Input {
     add_sums(rows, interfaces_);
     disks_ = read_disks(options_.proc);
     add_sums(rows, disks_);
-    struct statvfs disk {};
+    struct statvfs disk{};
     const bool known = statvfs(options_.disk_path.c_str(), &disk) == 0;
     add(rows,
         known ? Integer(static_cast<std::int64_t>(disk.f_bavail * disk.f_frsize)) : Integer());

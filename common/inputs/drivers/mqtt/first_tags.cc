@@ -55,7 +55,7 @@ Result<void> FirstTags::take_list(const std::string& topic, const std::vector<De
   const auto with_address = [&](const Device& wanted) {
     return std::ranges::find(devices_, wanted.address, &Device::address);
   };
-  const auto find_here = [&](std::string Device::*member, const std::string& text, bool removed) {
+  const auto find_here = [&](std::string Device::* member, const std::string& text, bool removed) {
     return std::ranges::find_if(devices_, [&](const Device& each) {
       return is_here(each) && each.*member == text && (!removed || each.topic.empty());
     });

@@ -34,7 +34,7 @@ FileDescriptor new_socket() {
 
 // Removes a stale socket file. Fails if `path` is not a socket or is still in use.
 Result<void> clear_path(const std::string& path) {
-  struct stat status {};
+  struct stat status{};
   if (lstat(path.c_str(), &status) != 0) return {};
   if (!S_ISSOCK(status.st_mode)) return {Errc::exists, path + " exists, but is not a socket"};
   const FileDescriptor probe = new_socket();

@@ -94,7 +94,7 @@ FileDescriptor duplicate_socket_to(std::uint16_t peer_port,
     FileDescriptor copy(fcntl(fd, F_DUPFD_CLOEXEC, 0));
     if (local_endpoint(copy.get()).port == port) return copy;
     // Another thread has just reused the number. Closing a file would release SQLite's locks on it.
-    struct stat kind {};
+    struct stat kind{};
     if (fstat(copy.get(), &kind) == 0 && S_ISREG(kind.st_mode)) copy.release();
   }
   return FileDescriptor();

@@ -199,9 +199,8 @@ TEST_F(SelfDefiningStreamsTest, ReturnsTheErrorOfAClosedLog) {
 }
 
 TEST_F(SelfDefiningStreamsTest, OtherRefusalsAreReported) {
-  sink_.set_refuse([](const StreamSchema&) -> Result<void> {
-    return {Errc::storage_full, "full"};
-  });
+  sink_.set_refuse(
+      [](const StreamSchema&) -> Result<void> { return {Errc::storage_full, "full"}; });
   ASSERT_TRUE(add("a x=1").ok());
   EXPECT_TRUE(streams_.flush(sink_).ok());
   ASSERT_THAT(sink_.reports(), SizeIs(1));

@@ -53,8 +53,7 @@ class EveryFormat : public ::testing::TestWithParam<std::string> {
  protected:
   std::string keys() const { return "format = '" + GetParam() + "'\n" + sample_.keys; }
   // Runs an input, and calls `send` until a reading has arrived.
-  void expect_reading(
-      std::unique_ptr<Input> input, const std::function<void()>& send = [] {}) {
+  void expect_reading(std::unique_ptr<Input> input, const std::function<void()>& send = [] {}) {
     test::FakeSink sink;
     test::InputRun run(sink, std::move(input));
     ASSERT_TRUE(test::eventually([&] {

@@ -20,9 +20,8 @@ TEST(RunEvery, TicksUntilClosed) {
 
 TEST(RunEvery, StopsAtTheFirstError) {
   std::stop_source source;
-  const auto result = run_every(1ms, source.get_token(), []() -> Result<void> {
-    return {Errc::io, "broken"};
-  });
+  const auto result =
+      run_every(1ms, source.get_token(), []() -> Result<void> { return {Errc::io, "broken"}; });
   ASSERT_FALSE(result.ok());
   EXPECT_EQ(result.error().code, Errc::io);
 }

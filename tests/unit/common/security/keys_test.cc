@@ -340,7 +340,7 @@ TEST(NodeKey, IsMadeOnceAndKeptPrivate) {
   const std::string path = folder.file("node.key");
   const auto made = NodeKey::load_or_create(path);
   ASSERT_TRUE(made.ok()) << made.error().message();
-  struct stat info {};
+  struct stat info{};
   ASSERT_EQ(::stat(path.c_str(), &info), 0);
   EXPECT_EQ(info.st_mode & 0777, 0600U);
   const auto loaded = NodeKey::load_or_create(path);

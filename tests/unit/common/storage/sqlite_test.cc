@@ -72,7 +72,7 @@ TEST(Sqlite, AReaderOfADeletedDatabaseLeavesTheLockOfTheNewOne) {
   reader.reset();
 
   const FileDescriptor index(::open((path + "-shm").c_str(), O_RDWR | O_CLOEXEC));
-  struct flock64 lock {};
+  struct flock64 lock{};
   lock.l_type = F_WRLCK;
   ASSERT_EQ(::fcntl64(index.get(), F_OFD_GETLK, &lock), 0);
   EXPECT_EQ(lock.l_type, F_RDLCK);

@@ -56,8 +56,7 @@ TEST(RefusedDevices, TheCopiesOfOneCardHideNoOthers) {
   for (int n = 0; n < 40; ++n) copy("barn", n);
   EXPECT_EQ(list.all().size(), 1 + RefusedDevices::kOfTokenMax);
   const NodeId stolen = list.all().front().original->node;
-  list.review(
-      {}, [&](const NodeId& id) { return id == stolen; }, 0);
+  list.review({}, [&](const NodeId& id) { return id == stolen; }, 0);
   ASSERT_EQ(list.problems().size(), 2u);
   EXPECT_NE(list.problems()[1].cause.find("the revoked device \"barn\""), std::string::npos);
 }
@@ -75,11 +74,9 @@ TEST(RefusedDevices, AFloodDisplacesOnlyItsOwnEntries) {
   EXPECT_EQ(list.all().size(), RefusedDevices::kAllMax);
   ASSERT_EQ(list.problems().size(), 11u);
   EXPECT_NE(list.problems()[0].cause.find("pond"), std::string::npos);
-  list.review(
-      {}, [](const NodeId&) { return false; }, kUtcDay / 2);
+  list.review({}, [](const NodeId&) { return false; }, kUtcDay / 2);
   ASSERT_EQ(list.all().size(), 1u);
-  list.review(
-      {}, [](const NodeId&) { return true; }, 0);
+  list.review({}, [](const NodeId&) { return true; }, 0);
   EXPECT_FALSE(list.all().at(0).may_readmit);
 }
 

@@ -86,7 +86,7 @@ struct Place {
   }
 
   static Digest16 half(bool inner, const std::vector<DigestPair>& parts,
-                       Digest16 DigestPair::*which) {
+                       Digest16 DigestPair::* which) {
     std::string text = inner ? "dunlin/1 digest inner" : "dunlin/1 digest leaf";
     bool zero = true;
     for (const DigestPair& part : parts) {

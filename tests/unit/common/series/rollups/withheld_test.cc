@@ -110,8 +110,7 @@ class WithheldReadings : public storage::fleet::FleetTest {
   void retire(Track track) {
     ASSERT_TRUE(test::compact_all(*store_, {.raw_bytes_max = {{track, 1}}}).ok());
   }
-  void correct(
-      const std::string& sql, const std::function<void()>& after_preview = [] {}) {
+  void correct(const std::string& sql, const std::function<void()>& after_preview = [] {}) {
     auto request = corrections::correction_in_sql(reader_of(), sql, {});
     ASSERT_TRUE(request.ok() && *request) << sql;
     (*request)->correction.time = kStart + kHour;

@@ -493,9 +493,8 @@ TEST_F(CsvFollowTest, ReportsRotatedFilesThatItCannotFollow) {
 }
 
 TEST_F(CsvInputTest, RereadsRowsThatTheLogRefused) {
-  sink_.set_refuse([](const StreamSchema&) -> Result<void> {
-    return {Errc::storage_full, "full"};
-  });
+  sink_.set_refuse(
+      [](const StreamSchema&) -> Result<void> { return {Errc::storage_full, "full"}; });
   EXPECT_EQ(replay("ts,v\n100001,1\n", "time = \"ts\"\n").error().code, Errc::storage_full);
   sink_.set_refuse({});
   ASSERT_TRUE(replay("ts,v\n100001,1\n", "time = \"ts\"\n").ok());

@@ -58,7 +58,7 @@ class LineSocketTest : public ::testing::Test {
 TEST_F(LineSocketTest, ReadsFromSeveralClientsAtOnce) {
   test::InputRun run(sink_, input("precision = \"s\"\n"));
   const FileDescriptor a = client(), b = client();
-  struct stat status {};
+  struct stat status{};
   ASSERT_EQ(::stat(path_.c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 0777, 0660u);
   send(a, "a x=1 1600000001\na x=2 ");
@@ -74,7 +74,9 @@ TEST_F(LineSocketTest, ReadsFromSeveralClientsAtOnce) {
 
 TEST_F(LineSocketTest, ALastLineWithoutAnEndCounts) {
   test::InputRun run(sink_, input());
-  { send(client(), "a x=1 1000"); }
+  {
+    send(client(), "a x=1 1000");
+  }
   EXPECT_TRUE(test::eventually([&] { return sink_.rows() == 1; }));
   EXPECT_TRUE(run.stop().ok());
 }
