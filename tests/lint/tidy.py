@@ -55,7 +55,7 @@ def analyse(files: list[Path], flags: dict[Path, Flags], config: Path) -> list[s
         unit.flush()
         command = [PROGRAM, "--quiet", f"--config-file={config}", "--header-filter=.*", unit.name,
                    "--", "-w", *flags[files[0]].language, *preprocessor]
-        run = subprocess.run(command, capture_output=True, text=True, check=False)
+        run = subprocess.run(["nice", "-n", "19", *command], capture_output=True, text=True, check=False)
     diagnostics = list(DIAGNOSTIC.finditer(run.stdout))
     if run.returncode == 0:
         # --line-filter would also pass a finding in an older file that has a note in a new one.
