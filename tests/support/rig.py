@@ -99,10 +99,10 @@ class Rig(contextlib.ExitStack):
         self.start("broker", shutil.which("mosquitto") or "/usr/sbin/mosquitto", "-c", config)
         self.await_port(port)
 
-    def start_open_broker(self, port):
+    def start_open_broker(self, port, settings=""):
         """Starts a broker that needs no certificate or password."""
         (self.folder / "open.conf").write_text(
-            f"listener {port} 127.0.0.1\nallow_anonymous true\nset_tcp_nodelay true\n")
+            f"listener {port} 127.0.0.1\nallow_anonymous true\nset_tcp_nodelay true\n{settings}")
         self.start_broker("open.conf", port)
 
     def stop(self, name, how=signal.SIGTERM):

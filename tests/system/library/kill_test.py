@@ -87,13 +87,15 @@ def test_a_query_of_a_killed_peer_says_that_readings_wait(rig, key):
 
 
 @pytest.mark.parametrize("role", ["agent", "gateway"])
-def test_a_node_keeps_what_its_inputs_and_handles_have_confirmed(rig, broker, dice, role):
-    port, broker_port = rig.free_port(), broker.rpartition(":")[2]
+def test_a_node_keeps_what_its_inputs_and_handles_have_confirmed(rig, dice, role):
+    port, broker_port = rig.free_port(), rig.free_port()
+    rig.start_open_broker(broker_port, "max_queued_messages 1000000\n")  # the sender may outrun a busy node
+    broker = f"mqtt://127.0.0.1:{broker_port}"
     node = Node(rig, role, "node", f'broker.url = "{broker}"\n'
                 f'[[input]]\ntype = "http"\nlisten = "127.0.0.1:{port}"\n'
                 f'[[input]]\ntype = "mqtt"\nurl = "{broker}"\ntopics = ["queued"]\n').start()
     archive = Node(rig, "gateway", "archive", f'broker.url = "{broker}"').start() if role == "agent" else node
-    publisher = rig.start("publisher", "mosquitto_pub", "-p", broker_port, "-q", "1", "-t", "queued", "-l",
+    publisher = rig.start("publisher", "mosquitto_pub", "-p", str(broker_port), "-q", "1", "-t", "queued", "-l",
                           options={"stdin": subprocess.PIPE, "bufsize": 0})
 
     def is_subscribed():
@@ -107,7 +109,7 @@ def test_a_node_keeps_what_its_inputs_and_handles_have_confirmed(rig, broker, di
     def send():
         for n in itertools.takewhile(lambda _: not done.is_set(), itertools.count()):
             if sensor.status_of("/", {"n": n}) != 200:
-                done.wait(0.05)  # the broker queues only 1,000 messages for an absent client
+                done.wait(0.05)
                 continue
             taken["http"].append(n)
             publisher.stdin.write(b"".join(b'{"n": %d}\n' % (5 * n + i) for i in range(5)))
