@@ -8,6 +8,7 @@ source tests/support/shell.sh
 
 # check_unit BUILD COMMAND checks one library. Most include the JSON library, so that alone is
 # precompiled. Our own headers are not, so a missing include of one is an error here.
+# shellcheck disable=SC2317  # xargs calls it
 check_unit() {
   local json=""
   ! sh -c "$2 -M" | grep nlohmann/json.hpp >/dev/null || json="-include $1/json.h"

@@ -97,7 +97,7 @@ def type_of(key, function, bounds, code):
     if function == "choice" and bounds[0].startswith("{"):
         return ", ".join(f"`{each}`" for each in re.findall(r'"(.*?)"', bounds[0]))
     limits = [TYPES[function]]
-    stated = rf'add_error\("{key}", "(?:should|must) be (?:from |between |(?=at ))([^"]*\d[^"]*)"\)'
+    stated = rf'(?:add_error|reject)\("{key}", "(?:should|must) be (?:from |between |(?=at ))([^"]*\d[^"]*)"\)'
     if match := re.search(stated, code):
         limits.append(match[1].split(";")[0].replace(" and ", " to "))
     elif len(bounds) == 2 and (low := constant(bounds[0], code)):
@@ -133,7 +133,7 @@ def row(section, code, key, words, meaning, errors):
         errors.append(f"{section}.{key}: say in words what the default {rest[0]} is")
     # Sections in one file may have keys of the same name.
     if variable and any(call[0] != variable for call in calls_in(code, key)):
-        code = re.sub(rf"\b(?!{variable}\.)\w+\.add_error", "", code)
+        code = re.sub(rf"\b(?!{variable}\.)\w+\.(add_error|reject)", "", code)
     return function, type_of(key, function, rest[1:], code), default
 
 
