@@ -39,9 +39,11 @@
 #include "common/core/log/log_id.h"
 #include "common/core/log/stored.h"
 
+#ifdef __clang__
 namespace dunlin::precompiled {
 
-// Nothing calls these functions. They make the compiler instantiate common templates only once.
+// Nothing calls these functions. They make Clang instantiate common templates only once; GCC would
+// do so in each unit.
 template <typename T>
 void use_vector(std::vector<T> all, T one) {
   std::vector<T> more(all.size());
@@ -110,3 +112,4 @@ inline void use_core_templates(std::string text, std::vector<std::string> texts,
 }
 
 }  // namespace dunlin::precompiled
+#endif

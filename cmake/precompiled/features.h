@@ -12,6 +12,7 @@
 #include "common/series/catalog.h"
 #include "common/tables/tables.h"
 
+#ifdef __clang__
 namespace dunlin::precompiled {
 
 template <typename Json>
@@ -39,3 +40,4 @@ inline void use_templates() {
 }
 
 }  // namespace dunlin::precompiled
+#endif

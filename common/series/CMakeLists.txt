@@ -15,6 +15,10 @@ dunlin_library(series CORE
     scan/series_set.cc scan/time_scan.cc warnings/read_set.cc warnings/repeats.cc
   DEPS dunlin::storage dunlin::telemetry
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
+if(DUNLIN_QUICK AND CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 0)
+  # As one unit, these sources would take 1.8 GB of the compiler's memory.
+  set_target_properties(dunlin_series PROPERTIES UNITY_BUILD_BATCH_SIZE 29)
+endif()
 
 dunlin_library(retention
   SOURCES retention.cc
