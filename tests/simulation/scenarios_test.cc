@@ -1,10 +1,10 @@
 // Runs every written scenario and a fixed set of random ones, like dunlin-sim.
 //
-// check: medium -- */tables_revoked */tables_migrated */tables_like_sqlite */interests
-// check:   */lag_and_peers */group_in_chaos
+// check: medium -- */tables_revoked */tables_migrated */interests */lag_and_peers
 // check: long -- */gone_for_good */hostile_gateway */large_fleet */gateway_gone */gateways_in_turn
 // check:   */tables_after_a_year */tables_bounded */tables_cloned */tables_in_chaos Clones.*
 // check:   */tables_restored */group_restored */group_with_an_absent_peer
+// check:   */group_in_chaos */tables_like_sqlite
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,7 +1,8 @@
 // Tests full disks and tight storage limits. A gateway acknowledges only what it has stored, agents
 // retain their readings, and dropped readings are reported.
 //
-// check: medium -- AgentBound.DropOldest* Bounds/GatewayDiskFullTest.* CrowdedGateway.*
+// check: medium -- AgentBound.DropOldest* CrowdedGateway.*
+// check: long -- Bounds/GatewayDiskFullTest.*
 #include <gtest/gtest.h>
 #include <unistd.h>
 
