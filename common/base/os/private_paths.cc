@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <optional>
 #include <string_view>
+#include <tuple>
 
 #include "common/base/os/files.h"
 #include "common/base/os/local_user.h"
@@ -43,7 +44,7 @@ Result<void> make_folders(const std::string& path, std::optional<gid_t> passing)
       return {Errc::io, "cannot create " + path + ": " + why};
     }
     if (passing && ::lchown(folder.c_str(), static_cast<uid_t>(-1), *passing) == 0)
-      (void)::fchmodat(AT_FDCWD, folder.c_str(), 0710, AT_SYMLINK_NOFOLLOW);
+      std::ignore = ::fchmodat(AT_FDCWD, folder.c_str(), 0710, AT_SYMLINK_NOFOLLOW);
   }
   if (path.empty()) return {Errc::io, "cannot create a folder without a name"};
   return {};
@@ -69,7 +70,8 @@ void close_to_others(const std::string& path, mode_t kept) {
     return;
   const mode_t taken = info.st_mode & 077 & ~kept;
   if (taken != 0)
-    (void)::fchmodat(AT_FDCWD, path.c_str(), info.st_mode & 07777 & ~taken, AT_SYMLINK_NOFOLLOW);
+    std::ignore =
+        ::fchmodat(AT_FDCWD, path.c_str(), info.st_mode & 07777 & ~taken, AT_SYMLINK_NOFOLLOW);
 }
 
 void close_data_files(const std::string& data_dir) {
