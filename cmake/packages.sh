@@ -63,18 +63,24 @@ drop_stale_headers() {
 # The largest compiler process of the preset `quick`, and of the optimised presets.
 quick_megabytes=1200 release_megabytes=2000
 
-# configure PRESET [OPTION...] also replaces a build whose compiler is gone or too old.
-configure() { cmake --preset "$@" &>/dev/null || cmake --fresh --preset "$@" >/dev/null; }
+# configure PRESET [OPTION...] starts afresh if the build has a Clang that DunlinTargets.cmake refuses.
+configure() {
+  local fresh=()
+  ! grep -qszP '_ID "Clang"\)\s+set\(CMAKE_CXX_COMPILER_VERSION "1[0-5]\.' \
+    build/"${1/quick/check}"/CMakeFiles/*/CMakeCXXCompiler.cmake || fresh=(--fresh)
+  cmake "${fresh[@]}" --preset "$@" >/dev/null
+}
 
-# build_programs PRESET builds the three programs that ./quickstart runs, in build/check unless the
-# preset is `release`.
+# build_programs PRESET builds the three programs that ./quickstart runs. `quick` builds them in
+# build/check. Once ./check has used that folder, it keeps the settings and the warnings of `check`.
 build_programs() {
-  local megabytes=$quick_megabytes
-  [[ $1 == quick ]] || megabytes=$release_megabytes
+  local preset=$1 megabytes=$release_megabytes quiet=""
+  [[ $preset != quick || ! -f build/check/tests/CTestTestfile.cmake ]] || preset=check
+  [[ $preset != quick ]] || megabytes=$quick_megabytes quiet=1
   drop_stale_headers check
-  configure "$1" &&
-    DUNLIN_QUIET=1 NINJA_STATUS='[%f/%t, %e s] ' cmake --build --preset "$1" -j "$(compile_jobs "$megabytes")" \
-      --target dunlin dunlin-agent dunlin-gateway
+  configure "$preset" &&
+    DUNLIN_QUIET=$quiet NINJA_STATUS='[%f/%t, %e s] ' cmake --build --preset "$preset" \
+      -j "$(compile_jobs "$megabytes")" --target dunlin dunlin-agent dunlin-gateway
 }
 
 # clang_version prints 22 if this system offers that Clang, and else its newest version. Before the
