@@ -79,14 +79,15 @@ Result<LinkAnswer> answer_link_command(const std::string& name, const std::strin
   }
   if (name == "unmetered") {
     DUNLIN_ASSIGN(const Duration length, fleet::parse_free_argument(argument));
-    return LinkAnswer{{.free_for = length},
-                      length == Duration() ? "the link is no longer unmetered"
-                                           : "the link is unmetered for " + argument};
+    const replication::LinkOrder order{.free_for = length};
+    return LinkAnswer{order, length == Duration() ? "the link is no longer unmetered"
+                                                  : "the link is unmetered for " + argument};
   }
   DUNLIN_ASSIGN(const std::uint64_t bytes, fleet::parse_allow_argument(argument));
   const std::optional<replication::LinkReport>& link = own_status(report).link;
   if (!link || link->budget_bytes == 0) return {Errc::invalid_argument, "the device has no budget"};
-  return LinkAnswer{{.extra_bytes = bytes},
+  const replication::LinkOrder order{.extra_bytes = bytes};
+  return LinkAnswer{order,
                     "this month's budget is " + count_of(link->budget_bytes + bytes, "byte")};
 }
 
