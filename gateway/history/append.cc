@@ -139,10 +139,9 @@ Result<void> Sorter::add_series(const Shaped& shaped, const std::string& tags,
   const auto time_of = [&shaped](std::uint32_t row) {
     return saturating_add(shaped.rows.times[row], shaped.started.value_or(0));
   };
-  const ChunkRecord like{
-      {.log = log_.log, .times = {job_.now.utc, job_.now.utc}, .senders = senders_},
-      shaped.schema->written,
-      tags};
+  const storage::ChunkMeta meta{
+      .log = log_.log, .times = {job_.now.utc, job_.now.utc}, .senders = senders_};
+  const ChunkRecord like{meta, shaped.schema->written, tags};
   while (!order.empty()) {
     TimeSpan times{time_of(order.front()), time_of(order.back())};
     std::vector<std::int64_t> overlapped;

@@ -233,9 +233,8 @@ class PeriodRoller {
     const auto [place, fresh] = places_.try_emplace(
         {series, info.series, source.chunk.log, info.definition, info.senders}, owners_.size());
     if (fresh) {
-      const ChunkRecord like{{info.log, info.definition, {}, times, entries, 0, info.senders},
-                             source.record.stream,
-                             source.record.tags};
+      const storage::ChunkMeta meta{info.log, info.definition, {}, times, entries, 0, info.senders};
+      const ChunkRecord like{meta, source.record.stream, source.record.tags};
       owners_.push_back({&source.chunk, {like, source.rows.chunk().tags(row)}});
       const Catalog::Shape& shape = *source.chunk.shape;
       if (shape.has_points() && shape.stream->name != shape.written)
