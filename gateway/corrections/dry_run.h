@@ -14,7 +14,7 @@ struct DryRun {
   Corrector& corrector;  // has the correction's compiled SQL
   Instant check_until;
 
-  // Restarts the reader's time limit, until `check_until`. Checks call it, and counts do not.
+  // Restarts the query's time limit, up to `check_until`. Validation calls it; counting does not.
   void extend_time() const;
   // Returns the places of the correction's names in a schema.
   Catalog::Step step_for(const Catalog::Shape& shape) const;

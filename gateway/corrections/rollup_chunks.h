@@ -12,7 +12,7 @@ namespace dunlin::corrections {
 // A check of rollups must finish, so it gets more time than a count.
 inline constexpr std::chrono::seconds kCheckTimeMax(20);
 
-// Visits the chunks of rollups of some times. It applies no corrections, so none can make it fail.
+// Visits the rollup chunks in a time range. Ignores corrections, so a bad one cannot fail the scan.
 Result<void> visit_rollups(
     Snapshot& context, TimeSpan times,
     const std::function<Result<void>(const Catalog::Log&, const Catalog::Stream&,
