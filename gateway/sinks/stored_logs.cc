@@ -81,7 +81,7 @@ std::string StoredLogs::name_of(const NodeId& node) const {
 std::span<const series::DeviceName> StoredLogs::names_of(const NodeId& node) const {
   const std::span<const series::Catalog::Log> logs = catalog_->logs_of(node);
   if (logs.empty()) return {};
-  return logs.front().names;
+  return logs[0].names;
 }
 
 Result<bool> StoredLogs::awaits_anchors(const LogId& log, Instant now) {
