@@ -5,7 +5,7 @@ dunlin_library(base CORE
     os/background_thread.cc os/child_program.cc os/file_descriptor.cc os/files.cc os/local_user.cc
     os/private_paths.cc os/stop_event.cc
     problems/problem.cc
-    text/text.cc text/units.cc text/utf8.cc
+    text/encoding.cc text/text.cc text/units.cc text/utf8.cc
     time/node_clock.cc time/time_parser.cc time/time_text.cc time/time_zone.cc time/wall_clock.cc
   PRIVATE_DEPS dunlin_cctz OpenSSL::Crypto)
 # Compiled alone, because it must set _TIME_BITS before the first system header.
