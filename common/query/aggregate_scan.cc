@@ -258,15 +258,16 @@ Result<void> AggregateScan::add_totals(const Batch& batch) {
 void AggregateScan::open_ordered() {
   const bool carries = layout_.holds() || layout_.fills;
   const bool linear = request_.fill == SeriesRequest::Fill::linear;
-  SeriesCursor::Hints hints{.order = SeriesCursor::Order::by_series,
-                            .early = std::bind_front(&AggregateScan::add_ordered, this),
-                            .accepts = [this](const Rollup& each) { return shared_.accepts(each); },
-                            .expired = true,
-                            .resolution = request_.bucket > 0 ? request_.bucket : kHourMicros,
-                            .states = picks_values(request_),
-                            .before = {carries ? 1U : 0U, shared_.hold},
-                            .after = {linear ? 1U : 0U, shared_.hold},
-                            .silent_series = carries};
+  SeriesCursor::Hints hints{
+      .order = SeriesCursor::Order::by_series,
+      .early = std::bind_front(&AggregateScan::add_ordered, this),
+      .accepts = [this](const Rollup& each) { return WindowState::accepts(shared_, each); },
+      .expired = true,
+      .resolution = request_.bucket > 0 ? request_.bucket : kHourMicros,
+      .states = picks_values(request_),
+      .before = {carries ? 1U : 0U, shared_.hold},
+      .after = {linear ? 1U : 0U, shared_.hold},
+      .silent_series = carries};
   if (!layout_.holds()) {
     hints.join = [this](UtcMicros time) {
       if (!shared_.range.contains(time)) return time;
@@ -278,14 +279,7 @@ void AggregateScan::open_ordered() {
       whole_hours(request_.range()).last != request_.time_max)
     hints.after = {1, kHourMicros};
   Selector selector = request_;
-  if (layout_.needs(Input::counter)) {
-    // The steps across both ends of the range count in part. Whether a value is an outlier depends
-    // on its neighbours, which may be outliers too. A jump back may follow the range.
-    if (!is_open_end(selector.time_max)) selector.time_max += 1;
-    hints.before = {ReboundDetector::kValuesMax + 1};
-    hints.after = {ReboundDetector::kValuesMax + 2};
-    hints.silent_series = true;
-  }
+  if (layout_.needs(Input::counter)) CounterState::add_neighbours(selector, hints);
   cursor_.emplace(context_, std::move(selector), fields_, std::move(hints));
 }
 
@@ -302,7 +296,7 @@ Result<void> AggregateScan::add_ordered(const Batch& batch) {
       if (choices_.size() > 1)
         inputs = static_cast<Inputs>(named_inputs_ |
                                      bit_of(aggregate_of(of_series.kinds[i]).type->input));
-      states.emplace_back(shared_, *of_series.group, i, fields_.column(i).name, inputs);
+      states.emplace_back(FieldCells(shared_, *of_series.group, i, fields_.column(i).name, inputs));
     }
   }
   if (choices_.size() > 1 && request_.group_by) choose_kinds(batch, of_series);

@@ -71,7 +71,7 @@ class AggregateScan {
   Inputs named_inputs_ = 0;                   // those of the other aggregates
   const SeriesRequest request_;
   BucketLayout layout_;
-  WindowState::Shared shared_;
+  FieldCells::Shared shared_;
 
   bool started_ = false;
   std::optional<SeriesCursor> cursor_;  // empty once all groups are complete

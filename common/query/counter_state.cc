@@ -1,0 +1,212 @@
+#include "common/query/counter_state.h"
+
+#include <charconv>
+
+#include "common/base/time/wall_clock.h"
+
+namespace dunlin::query {
+
+namespace {
+
+// Returns the time at which the step of a counter counts. A reading at the very start of a bucket
+// ends the bucket before.
+UtcMicros time_of_step(UtcMicros from, UtcMicros to) {
+  return std::max(from, to - 1);
+}
+
+}  // namespace
+
+void CounterState::add_neighbours(Selector& selector, SeriesCursor::Hints& hints) {
+  // The steps across both ends of the range count in part. Whether a value is an outlier depends
+  // on its neighbours, which may be outliers too. A jump back may follow the range.
+  if (!is_open_end(selector.time_max)) selector.time_max += 1;
+  hints.before = {kValuesBefore};
+  hints.after = {kValuesAfter};
+  hints.silent_series = true;
+}
+
+void CounterState::add(const Batch& batch, std::size_t begin, std::size_t end) {
+  const ValueColumn& column = batch.fields[cells_.field];
+  for (std::size_t row = begin; row < end; ++row) {
+    if (!column.has(row)) continue;
+    cells_.leave_hour(batch.times[row]);
+    add_value({batch.times[row], batch.from[row]}, column[row]);
+  }
+}
+
+void CounterState::add(const Rollup& rollup, UtcMicros at) {
+  rollup.expired ? cells_.enter_hour(rollup, at) : cells_.leave_hour(rollup.times.first);
+  if (rollup.single) return add_value({rollup.times.first, rollup.from}, rollup.first);
+  const bool counts = cells_.counts(rollup, at);
+  const bool whole = counts && !rollup.first.is_null() && !rollup.last.is_null();
+  add_sequence(rollup, at, whole);
+  if (counts && (!whole || rollup.resets < 0))
+    cells_.mark_unknown(rollup.times, bit_of(Input::counter));
+}
+
+void CounterState::finish() {
+  accept_pending();
+  flush_rise();
+  warn_of_spreading();
+}
+
+inline bool CounterState::is_behind(const Moment& next) const {
+  return last_ && next.time <= last_->time &&
+         next.from.order(next.time) < last_->from.order(last_->time);
+}
+
+inline void CounterState::add_value(const Moment& when, const Datum& value) {
+  if (is_behind(when)) return add_overlapping(when.time, when, value, value, value.is_number());
+  last_ = when;
+  if (const auto number = value.as_number()) count({when.time, number, value.decimals});
+}
+
+// Moves over a rollup of several values. It is `whole` if it is known and counts in one bucket.
+void CounterState::add_sequence(const Rollup& rollup, UtcMicros at, bool whole) {
+  const TimeSpan times = rollup.times;
+  const bool words = rollup.first.kind == Datum::Kind::text;
+  if (is_behind({times.first, rollup.from})) {
+    return add_overlapping(times.first, {times.last, rollup.from}, rollup.first, rollup.last,
+                           whole && !words && rollup.resets == 0);
+  }
+  last_ = {times.last, rollup.from};
+  if (words) return;
+  const auto counted = [&rollup](UtcMicros time, const Datum& end) {
+    return CounterValue{time, rollup.resets < 0 ? std::nullopt : end.as_number(), end.decimals};
+  };
+  count(counted(times.first, rollup.first));
+  accept_pending();
+  accepted_ = counted(times.last, rollup.last);
+  rebounds_ = {};
+  steps_since_range_ = ReboundDetector::kValuesMax;
+  steady_.reset();
+  if (!whole || rollup.resets < 0) return;
+  const double from = rollup.first.number(), to = rollup.last.number();
+  const auto micros = static_cast<double>(times.last - times.first);
+  if (rollup.resets == 0) steady_ = std::minmax(from, to);
+  add_rise(at, {to - from + rollup.resets, micros, rollup.first.decimals});
+  if (rollup.pause > 0)
+    steps_.add(micros / static_cast<double>(rollup.pause), to - from + rollup.resets, micros);
+}
+
+// Adds values that lie among those of a rollup, so that their order is lost. The increase does not
+// depend on that order if all values are too close to each other for a reset.
+void CounterState::add_overlapping(UtcMicros begin, const Moment& end, const Datum& first,
+                                   const Datum& last, bool steady) {
+  if (steady && steady_) {
+    steady_ = std::pair(std::min({steady_->first, first.number(), last.number()}),
+                        std::max({steady_->second, first.number(), last.number()}));
+  }
+  if (!steady || (steady_ && is_reset(steady_->second, steady_->first))) steady_.reset();
+  if (!steady_)
+    cells_.mark_unknown({begin, std::max(end.time, last_->time)}, bit_of(Input::counter));
+  if (is_behind(end)) return;
+  last_ = end;
+  accept_pending();
+  const CounterValue next{end.time, steady ? last.as_number() : std::nullopt, last.decimals};
+  if (steady_ && cells_.shared.range.contains(cells_.place(end.time))) {
+    add_rise(cells_.place(end.time),
+             {*next.number - *accepted_->number, static_cast<double>(end.time - accepted_->time),
+              next.decimals});
+  }
+  accepted_ = next;
+}
+
+inline void CounterState::count(const CounterValue& next) {
+  if (!pending_ || !accepted_ || !accepted_->number || !next.number ||
+      !is_outlier(*accepted_->number, *pending_->number, *next.number)) {
+    accept_pending();
+  } else if (cells_.shared.range.overlaps(
+                 {cells_.place(time_of_step(accepted_->time, pending_->time)),
+                  cells_.place(time_of_step(pending_->time, next.time))})) {
+    warn("The answer has skipped single values after which a counter went on where it was:",
+         *pending_);
+  }
+  pending_ = next;
+}
+
+// Adds the step from the accepted value to the pending one.
+void CounterState::accept_pending() {
+  if (!pending_) return;
+  const std::optional<CounterValue> before = std::exchange(accepted_, pending_);
+  const CounterValue& next = *accepted_;
+  pending_.reset();
+  if (!before) return;
+  const std::int64_t pause = next.time - before->time;
+  const bool spreads = pause > 0 && pause <= cells_.shared.hold;
+  const UtcMicros time = time_of_step(before->time, next.time);
+  if (!before->number || !next.number)
+    return cells_.mark_unknown({spreads ? before->time : time, time}, bit_of(Input::counter));
+  const double from = *before->number, to = *next.number;
+  const UtcMicros at = cells_.place(time);
+  const bool counts = cells_.shared.range.overlaps({spreads ? cells_.place(before->time) : at, at});
+  steps_since_range_ = counts ? 0 : steps_since_range_ + 1;
+  const std::size_t off = rebounds_.step(from, to);
+  if (falls_below_zero(from, to)) {
+    if (counts) warn("A counter fell below zero, and the answer subtracts the whole fall to", next);
+  } else if (off > 0 && steps_since_range_ <= off) {
+    warn(
+        "A counter was far off for some readings and then jumped back. The answer counts that as a "
+        "reset, so delete these readings if they are wrong. They end with",
+        *before);
+  }
+  const double amount = is_reset(from, to) ? to : to - from;
+  const std::uint8_t decimals = std::max(before->decimals, next.decimals);
+  steps_.add(1, amount, static_cast<double>(pause));
+  if (!spreads) {
+    if (cells_.shared.range.contains(at))
+      add_rise(at, {amount, static_cast<double>(pause), decimals});
+    return;
+  }
+  cells_.for_each_share(before->time, next.time, [&](std::size_t, UtcMicros begin, UtcMicros end) {
+    const auto micros = static_cast<double>(end - begin);
+    if (end - begin < pause && amount != 0 && static_cast<double>(pause) > divided_.micros) {
+      divided_ = {1, std::abs(amount), static_cast<double>(pause)};
+      divided_from_ = before->time;
+    }
+    add_rise(cells_.place(begin), {amount * (micros / static_cast<double>(pause)), micros,
+                                   end - begin == pause ? decimals : kNoDecimals});
+  });
+}
+
+inline void CounterState::add_rise(UtcMicros time, const Accumulator::Rise& rise) {
+  if (!rise_place_.bucket.contains(time)) {
+    flush_rise();
+    rise_place_ = {cells_.layout.bucket_at(time),
+                   cells_.layout.cell_at(cells_.group, time) + cells_.field};
+  }
+  rise_ = {rise_.amount + rise.amount, rise_.micros + rise.micros,
+           std::max(rise_.decimals, rise.decimals)};
+}
+
+void CounterState::flush_rise() {
+  if (rise_place_.bucket.empty()) return;
+  cells_.layout.feed(cells_.group, rise_place_.cell, bit_of(Input::counter),
+                     [this](Accumulator& each) { each.rise(rise_); });
+  rise_ = {};
+}
+
+// A counter may rest, as that of an inverter does at night. Its next step is then an ordinary one.
+void CounterState::warn_of_spreading() {
+  constexpr double kTimesTheMean = 5;
+  const double others = steps_.count - 1;
+  if (divided_.micros <= static_cast<double>(others < 1 ? kDayMicros : kHourMicros) ||
+      divided_.micros * others < kTimesTheMean * (steps_.micros - divided_.micros) ||
+      divided_.amount * others < kTimesTheMean * (steps_.amount - divided_.amount))
+    return;
+  cells_.shared.read_set.warn(
+      Warning::Code::approximate,
+      "A counter had a long pause, and the answer spreads its increase evenly "
+      "over that time. The pause began at",
+      utc_second_text(divided_from_) + " for " + cells_.name);
+}
+
+void CounterState::warn(const char* sentence, const CounterValue& value) {
+  if (!cells_.shared.read_set.has_room(sentence)) return;
+  char text[32];
+  const std::string number(text, std::to_chars(text, text + sizeof text, *value.number).ptr);
+  cells_.shared.read_set.warn(Warning::Code::approximate, sentence,
+                              utc_second_text(value.time) + " " + cells_.name + " = " + number);
+}
+
+}  // namespace dunlin::query
