@@ -18,6 +18,10 @@ namespace dunlin::formats {
 // neither goes to `stream`. Sums become fields that end in "_sum". Times below 2^28 are relative to
 // `now_us`.
 //
+// Records of one name with different units are different quantities. The main one keeps the field's
+// name, and the others get their unit appended: "value_lat". docs/reference/configuration.md has
+// the rules.
+//
 // Appends to `out`. Returns `malformed` when `json` is not a SenML pack, `unsupported` for a later
 // version or a record with an unknown mandatory field; it then appends nothing.
 Result<void> read_senml(std::string_view json, const std::string& stream, std::int64_t now_us,

@@ -39,6 +39,32 @@ TEST(Senml, ASingleRecordNamesTheStream) {
   EXPECT_EQ(shown(R"([{"v":1,"t":-60}])"), "pack -60000000 value=1.000000\n");
 }
 
+TEST(Senml, UnitsTellRecordsOfOneNameApart) {
+  const std::string expected =
+      "buoy value=9.000000Cel value_lat=54.000000lat value_%EL=80.000000%EL\n";
+  EXPECT_EQ(shown(R"([{"bn":"buoy","bu":"Cel","v":9},{"u":"lat","v":54},{"u":"%EL","v":80}])"),
+            expected);
+  EXPECT_EQ(shown(R"([{"n":"buoy","u":"Cel","v":9},{"n":"buoy","u":"lat","v":54},
+                      {"n":"buoy","u":"%EL","v":80}])"),
+            expected);
+  // Neither the order nor the times decide.
+  EXPECT_EQ(shown(R"([{"bn":"a:","n":"x","u":"V","v":1,"t":-1},{"n":"x","u":"A","v":2,"s":3}])"),
+            "a -1000000 x_V=1.000000V\na x_A=2.000000A x_A_sum=3.000000\n");
+}
+
+TEST(Senml, AFurtherQuantityHasItsNameInAPackOfItsOwn) {
+  EXPECT_EQ(shown(R"([{"n":"buoy","u":"lat","v":54}])"), "buoy value_lat=54.000000lat\n");
+  EXPECT_EQ(shown(R"([{"bn":"buoy","bu":"Cel","u":"V","v":3}])"), "buoy value_V=3.000000V\n");
+}
+
+TEST(Senml, ANameWithOneQuantityStaysPlain) {
+  EXPECT_EQ(shown(R"([{"bn":"a:","n":"north","u":"lat","v":1},{"n":"t","u":"K","v":2},
+                      {"n":"t","t":-1,"v":3},{"n":"t","u":"Cel"}])"),
+            "a north=1.000000lat t=2.000000K\na -1000000 t=3.000000\n");
+  EXPECT_EQ(shown(R"([{"bn":"t","bu":"K","v":1},{"bn":"latitude","u":"lat","v":2}])"),
+            "t value=1.000000K\nlatitude value=2.000000lat\n");
+}
+
 TEST(Senml, ABadValueDoesNotAffectOthers) {
   std::vector<Reading> readings;
   ASSERT_TRUE(read_senml(R"([{"bn":"a/","n":"t","v":"err"},{"n":"h","v":45},{"n":"p","v":null}])",
