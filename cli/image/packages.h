@@ -31,6 +31,8 @@ class Packages {
   // unavailable.
   bool has_security_updates() const { return has_security_updates_; }
   const std::string& root() const { return root_; }
+  // Returns the name of the architecture's folder in usr/lib, such as "aarch64-linux-gnu".
+  const std::string& triplet() const { return triplet_; }
   // Finds a file by its path, with or without a leading usr/. Follows links within the root folder.
   Result<std::string> find(const std::string& path) const;
   Result<std::string> find_library(const std::string& name) const;

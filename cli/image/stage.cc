@@ -117,6 +117,9 @@ Result<void> Stage::add_matching(const std::string& pattern) {
 }
 
 Result<void> Stage::add_files(const std::string& name) {
+  constexpr std::string_view kTriplet = "TRIPLET";
+  if (const std::size_t at = name.find(kTriplet); at != std::string::npos)
+    return add_files(std::string(name).replace(at, kTriplet.size(), packages_.triplet()));
   if (name.find('*') != std::string::npos) return add_matching(name);
   DUNLIN_ASSIGN(const std::string found, packages_.find(name));
   if (!fs::is_directory(found)) return take(found, name, 0644);

@@ -30,7 +30,8 @@ class Stage {
   // Adds the libraries that an ELF file of the host needs, except those in usr/lib/dunlin.
   Result<void> add_libraries(const std::string& file);
   // add_files() copies a file or folder from a package to the same path; the last path component
-  // may contain `*`. add_file() copies one file to the path `to`.
+  // may contain `*`, and TRIPLET stands for Packages::triplet(). add_file() copies one file to the
+  // path `to`.
   Result<void> add_files(const std::string& path);
   Result<void> add_file(const std::string& path, const std::string& to);
   // Adds kernel modules and the files that depmod makes for them.

@@ -88,8 +88,8 @@ follow_the_page() {
   shows "the agent logs to syslog" grep dunlin-agent: device/tmp/syslog
 }
 
-# Cuts the power, moves the archive's folder, and leaves only links to the programs. Adds tables, and an
-# input that counts the loader's variables in its environment.
+# Cuts the power, moves the archive's folder, and leaves only links to the programs. Adds tables, an
+# input that counts the loader's variables in its environment, and one with another encoding.
 move_and_reboot() {
   kill -KILL "$(pgrep -P "$device")"
   wait "$device" 2>/dev/null || true
@@ -104,11 +104,18 @@ interval = "1s"
 format = "number"
 stream = "child"
 field = "variables"
+[[input]]
+type = "exec"
+command = ["printf", '{"sign": "\200"}']
+interval = "1s"
+encoding = "windows-1252"
+stream = "price"
 [tables]
 END
   boot
   shows "the agent starts at boot, from another folder" has at_gateway stream_child
   shows "exec inputs inherit no library path" has at_gateway "stream_child WHERE variables = 0"
+  shows "the agent has the modules of iconv" has at_gateway "stream_price WHERE sign = '€'"
 }
 
 use_tables_and_socket() {

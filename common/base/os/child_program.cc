@@ -83,9 +83,10 @@ void ask_for_plain_lines(std::vector<std::string>& environment) {
 
 // Returns whether to hide an environment variable from child programs. DUNLIN_* settings may
 // contain secrets. With systemd's variables, a child could report status in the agent's name.
+// The archive's GCONV_PATH has modules for our own C library.
 bool is_ours(std::string_view variable) {
   return variable.starts_with("DUNLIN_") || variable.starts_with("NOTIFY_SOCKET=") ||
-         variable.starts_with("WATCHDOG_");
+         variable.starts_with("WATCHDOG_") || variable.starts_with("GCONV_PATH=");
 }
 
 std::string in_words(const siginfo_t& info) {

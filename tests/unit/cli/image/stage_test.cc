@@ -5,6 +5,7 @@
 
 #include <filesystem>
 
+#include "cli/image/profile.h"
 #include "gateway/server/host/files.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/cli/image/stand_in.h"
@@ -27,6 +28,31 @@ TEST(Stage, TakesOnlyFilesFromPackages) {
   EXPECT_EQ(added.error().code, Errc::not_found);
   EXPECT_THAT(added.error().context, ::testing::HasSubstr("etc/stray"));
   EXPECT_TRUE(stage.taken().empty());
+}
+
+TEST(Stage, TakesWhatIconvNeedsForTheFileOfACard) {
+  const test::TempDir cache, folder;
+  const test::StandIn unpack("mmdebstrap", R"(
+    for root; do case $root in /*) break ;; esac; done
+    gconv=$root/package/usr/lib/aarch64-linux-gnu/gconv
+    mkdir -p "$root/etc/apt" "$root/var/cache/apt/archives" "$root/package/DEBIAN" "$gconv"
+    touch "$root/etc/apt/sources.list"
+    cd "$gconv" && touch gconv-modules CP1252.so ISO8859-1.so ISO8859-15.so UTF-16.so UTF-32.so
+    chmod 755 "$root/package/DEBIAN"
+    printf 'Package: libc6\nVersion: 1\nArchitecture: arm64\n' >"$root/package/DEBIAN/control"
+    dpkg-deb -b "$root/package" "$root/var/cache/apt/archives/libc6_1_arm64.deb"
+    mv "$root/package/usr" "$root"
+  )");
+  const Packages packages =
+      Packages::unpack({"arm64", {"main"}, {"libc6"}, cache.path().string()}).value();
+  const Recipe recipe = load_recipe(DUNLIN_SOURCE_DIR "/firmware-profiles", "qemu-arm64").value();
+  Stage stage(folder.file("stage"), packages);
+  for (const std::string& each : recipe.files) {
+    if (!each.contains("gconv")) continue;
+    EXPECT_TRUE(stage.add_files(each).ok()) << each;
+  }
+  for (const std::string each : {"gconv-modules", "CP1252.so", "UTF-16.so"})
+    EXPECT_TRUE(std::filesystem::exists(stage.path("usr/lib/aarch64-linux-gnu/gconv/" + each)));
 }
 
 namespace fs = std::filesystem;
