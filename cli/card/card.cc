@@ -11,6 +11,7 @@
 #include <set>
 
 #include "cli/card/card_file.h"
+#include "common/base/config/typed_text.h"
 #include "common/base/os/file_descriptor.h"
 #include "common/base/os/files.h"
 #include "common/base/text/text.h"
@@ -53,7 +54,7 @@ Result<void> put_on_card(const Folders& folders, const std::string& name, std::s
 Secrets load_secrets(const Folders& folders) {
   Secrets secrets;
   const Result<std::string> text = read_small_file(folders.boot + "/" + kSecretsFile);
-  for (const std::string& line : split_lines(text.ok() ? *text : "")) {
+  for (const std::string& line : config::split_lines(text.ok() ? *text : "")) {
     const std::size_t space = line.find(' ');
     if (space != line.npos && line[0] != '#')
       secrets[line.substr(0, space)] = line.substr(space + 1);
@@ -131,7 +132,7 @@ void update_wifi(CardFile& card, Secrets& secrets) {
   std::erase_if(secrets, [](const auto& each) { return each.first.starts_with(kWifiPrefix); });
   if (network.empty()) return;
   // A curly apostrophe may be part of the name, or the work of an editor.
-  for (const std::string& name : std::set{network, straight_quotes(network)}) {
+  for (const std::string& name : std::set{network, config::straight_quotes(network)}) {
     secrets[key_of(name)] = password.empty()        ? "open"
                             : password.size() == 64 ? lower(password)
                                                     : security::wifi_key(name, password);
@@ -183,12 +184,10 @@ bool repeats_type(const std::string& error) {
 }
 
 // Replaces the TOML parser's words for the usual mistakes in a line.
-std::string in_plain_words(const std::string& error, const std::string& line) {
+std::string in_plain_words(const std::string& error) {
   if (!error.starts_with("Error while parsing")) return error;
   if (repeats_type(error)) return "each sensor needs its own line [[input]] above it, without a #";
   if (error.find("redefine") != error.npos) return "this is already set above";
-  if (line.find('=') != line.npos && line.find_first_of("\"'[{") == line.npos)
-    return "write a text in quotes, as in type = \"bh1750\", and a number as in 0.1 or 0x76";
   return error;
 }
 
@@ -215,13 +214,13 @@ Result<void> write_accepted(const std::string& path, std::vector<std::string> li
       const std::size_t line = error.line;
       if (error.source != path || line == 0 || line > lines.size()) continue;
       std::size_t at = line - 1;
-      const std::string what = in_plain_words(error.detail(), before[at]);
+      const std::string what = in_plain_words(error.detail());
       // A leftover # before [[input]] must not cost the sensor above it.
       const bool headless = repeats_type(error.what);
       while (at > 0 && !begins_table(before[at]) &&
-             !(headless && before[at].find("[[input]]") != std::string::npos))
+             !(headless && lower(before[at]).contains("[[input]]")))
         --at;
-      const bool sensor = before[at].find("[input") != std::string::npos;
+      const bool sensor = lower(before[at]).contains("[input");
       mistakes.push_back(mistake_at(line, what + (sensor ? " (this sensor is left out)" : "")));
       do {
         lines[at++].clear();

@@ -6,7 +6,8 @@
 #include <optional>
 #include <sstream>
 
-#include "common/base/config/tree.h"
+#include "common/base/config/typed_text.h"
+#include "common/base/text/encoding.h"
 #include "common/base/text/text.h"
 #include "common/base/text/utf8.h"
 #include "common/node/transport/mqtt/proxy.h"
@@ -17,52 +18,23 @@ namespace dunlin::card {
 
 namespace {
 
+using config::straight_quotes;
+
 constexpr std::string_view kUtf8Mark = "\xef\xbb\xbf";
 
-void append_utf8(std::string& text, unsigned code) {
-  constexpr unsigned kLead[] = {0, 0xc0, 0xe0, 0xf0};
-  int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-  text += static_cast<char>(kLead[more] | code >> (6 * more));
-  while (more-- > 0) text += static_cast<char>(0x80 | (code >> (6 * more) & 0x3f));
-}
-
-std::string from_utf16(std::string_view bytes, bool big_endian) {
-  const auto unit = [&](std::size_t at) -> unsigned {
-    if (at + 1 >= bytes.size()) return 0;
-    return static_cast<unsigned char>(bytes[at + !big_endian]) * 256U +
-           static_cast<unsigned char>(bytes[at + big_endian]);
-  };
-  std::string text;
-  for (std::size_t at = 0; at + 1 < bytes.size(); at += 2) {
-    unsigned code = unit(at);
-    if ((code & 0xfc00) == 0xd800 && (unit(at + 2) & 0xfc00) == 0xdc00) {
-      at += 2;
-      code = 0x10000 + ((code & 0x3ff) << 10) + (unit(at) & 0x3ff);
-    }
-    append_utf8(text, code >= 0xd800 && code < 0xe000 ? 0xfffd : code);
-  }
-  return text;
-}
-
-std::string to_utf8(std::string_view bytes) {
-  if (bytes.starts_with("\xff\xfe")) return from_utf16(bytes, false);
-  if (bytes.starts_with("\xfe\xff")) return from_utf16(bytes, true);
-  if (const std::size_t zero = bytes.find('\0'); zero < 2) return from_utf16(bytes, zero == 0);
+// The file cannot name its encoding, and a device has nobody to ask. Editors save it as UTF-8, as
+// UTF-16, or as Windows-1252. It begins with ASCII, which has a zero byte in UTF-16.
+std::string card_text(std::string_view bytes) {
+  // An editor may keep the mark of UTF-8 in a file that it saves as Windows-1252.
   if (bytes.starts_with(kUtf8Mark)) bytes.remove_prefix(kUtf8Mark.size());
-  if (is_utf8(bytes)) return std::string(bytes);
-  constexpr std::u16string_view kWindows1252 = u"€?‚ƒ„…†‡ˆ‰Š‹Œ?Ž??‘’“”•–—˜™š›œ?žŸ";
-  std::string text;
-  for (const char each : bytes) {
-    const unsigned code = static_cast<unsigned char>(each);
-    append_utf8(text, code >= 0x80 && code < 0xa0 ? unsigned{kWindows1252[code - 0x80]} : code);
-  }
-  return text;
-}
-
-std::string replaced(std::string text, std::string_view from, std::string_view to) {
-  for (std::size_t at = 0; (at = text.find(from, at)) != text.npos; at += to.size())
-    text.replace(at, from.size(), to);
-  return text;
+  const std::size_t zero = bytes.find('\0');
+  const char* const encoding = zero == 0        ? "UTF-16BE"
+                               : zero == 1      ? "UTF-16LE"
+                               : is_utf8(bytes) ? "UTF-8"
+                                                : "WINDOWS-1252";
+  std::string text = decode_leniently(bytes, encoding);
+  std::ranges::replace(text, kUndecodable, '?');
+  return config::plain_spaces(std::move(text));
 }
 
 std::string trimmed(const std::string& text) {
@@ -78,6 +50,19 @@ std::string unquoted(const std::string& text) {
   const std::size_t left = text.front() == plain[0] ? 1 : 3;
   const std::size_t right = text.back() == plain[0] ? 1 : 3;
   return text.substr(left, text.size() - left - right);
+}
+
+// Removes the quotes around a value of the head, and a comment after it. Without quotes, " #" may
+// be part of a Wi-Fi's name or password.
+std::string value_of(const std::string& key, const std::string& text) {
+  if (unquoted(text) != text) return unquoted(text);
+  const bool any_text = key == "wifi_network" || key == "wifi_password";
+  for (std::size_t at = 0; (at = text.find('#', at)) != text.npos; ++at) {
+    if (at > 0 && text[at - 1] != ' ' && text[at - 1] != '\t') continue;
+    const std::string before = trimmed(text.substr(0, at));
+    if (!any_text || before == kSaved || unquoted(before) != before) return unquoted(before);
+  }
+  return text;
 }
 
 // Returns the word of a line that is a device's join token, or "".
@@ -127,7 +112,8 @@ std::string check_ip_value(const std::string& key, std::string& value) {
              "255.255.255.0";
     return subnet->has_host(subnet->own) ? "" : "a network's first and last address are reserved";
   }
-  std::istringstream words(replaced(value, ",", " "));
+  std::ranges::replace(value, ',', ' ');
+  std::istringstream words(value);
   value.clear();
   int count = 0;
   for (std::string word; words >> word; value += (value.empty() ? "" : " ") + word) {
@@ -227,23 +213,6 @@ std::string mistake_at(std::size_t line, const std::string& text) {
   return std::string(kCardFile) + ", line " + std::to_string(line) + ": " + text;
 }
 
-std::string straight_quotes(std::string text) {
-  for (const char* const each : {"“", "”", "„"}) text = replaced(std::move(text), each, "\"");
-  for (const char* const each : {"‘", "’", "‚"}) text = replaced(std::move(text), each, "'");
-  return text;
-}
-
-std::vector<std::string> split_lines(std::string_view text) {
-  std::vector<std::string> lines;
-  while (!text.empty()) {
-    lines.emplace_back(text.substr(0, text.find_first_of("\r\n")));
-    text.remove_prefix(lines.back().size());
-    if (text.starts_with('\r')) text.remove_prefix(1);
-    if (text.starts_with('\n')) text.remove_prefix(1);
-  }
-  return lines;
-}
-
 CardFile parse_card(std::string_view bytes) {
   CardFile card;
   card.redacted = bytes;
@@ -251,27 +220,25 @@ CardFile parse_card(std::string_view bytes) {
     card.mistakes.push_back(mistake_at(1, "this is rich text; save the file as plain text"));
     return card;
   }
-  const std::string text = replaced(replaced(to_utf8(bytes), kUtf8Mark, ""), "\u00a0", " ");
   std::string redacted(kUtf8Mark);
   bool in_toml = false, has_secret = false;
-  for (std::string& line : split_lines(text)) {
+  for (std::string& line : config::split_lines(card_text(bytes))) {
     card.toml.emplace_back();
     const std::string bare = trimmed(line);
     const std::size_t equals = bare.find('=');
     std::string key = equals == bare.npos ? "" : lower(trimmed(bare.substr(0, equals)));
     const bool has_token = (key.empty() || key == "token") && !token_in(bare).empty();
     if (has_token) key = "token";
-    const std::string value = unquoted(trimmed(bare.substr(equals == bare.npos ? 0 : equals + 1)));
-    const bool comment = bare.empty() || bare.starts_with('#');
+    const std::string value =
+        value_of(key, trimmed(bare.substr(equals == bare.npos ? 0 : equals + 1)));
+    const bool comment = bare.empty() || bare.starts_with('#') || config::is_code_fence(bare);
     // People also append these lines, below the sensors.
     const bool of_head =
         has_token || (setting_of(card, key) != nullptr &&
                       (key.starts_with("wifi_") || key.starts_with("ip_") || value == kSaved));
     in_toml = in_toml || bare.starts_with('[');
     if (in_toml && !of_head) {
-      const std::string plain = straight_quotes(line);
-      card.toml.back() = plain == line || config::parse_toml(line, "").ok() ? line : plain;
-      if (bare == "[input]") card.toml.back() = "[[input]]";
+      card.toml.back() = line;
     } else if (!comment && take_setting(card, key, value)) {
       line = key + " = " + kSaved;
       has_secret = true;

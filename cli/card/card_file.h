@@ -20,7 +20,8 @@ struct CardFile {
   Setting token, name, wifi_network, wifi_password, wifi_country, proxy;
   // The static address. If one of these lines has a mistake, `ip_address` is invalid.
   Setting ip_address, ip_gateway, ip_dns, ip_ntp;
-  std::vector<std::string> toml;      // each line of the file; those of the head are empty
+  // Each line of the file, for config::parse_typed_toml(). Those of the head are empty.
+  std::vector<std::string> toml;
   std::vector<std::string> mistakes;  // sentences, which never quote the file
   // The file with kSaved for each valid secret, in UTF-8. Without secrets, the unchanged bytes.
   std::string redacted;
@@ -31,9 +32,5 @@ CardFile parse_card(std::string_view bytes);
 
 // Returns "dunlin.txt, line N: TEXT". Lines count from 1.
 std::string mistake_at(std::size_t line, const std::string& text);
-// Replaces typographic quotes and apostrophes by those of ASCII.
-std::string straight_quotes(std::string text);
-// Splits a text at LF, CRLF or CR.
-std::vector<std::string> split_lines(std::string_view text);
 
 }  // namespace dunlin::card

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "cli/card/card_file.h"
+#include "common/base/config/typed_text.h"
 #include "common/base/text/json.h"
 #include "common/base/text/text.h"
 #include "common/base/text/utf8.h"
@@ -24,7 +25,7 @@ bool mentions(std::string_view text, std::string_view part) {
 // Returns the lines of the scan that show our network, without its name.
 std::string own_access_points(const Facts& facts) {
   std::string found;
-  for (const std::string& line : split_lines(facts.wifi_scan)) {
+  for (const std::string& line : config::split_lines(facts.wifi_scan)) {
     const std::size_t name = line.rfind('\t') + 1;
     std::string hex;
     for (std::size_t at = name; at < line.size(); ++at) {
@@ -99,7 +100,7 @@ std::string broker_trouble(const daemon::Health& health) {
 CardStatus card_status(const Facts& facts) {
   CardStatus status;
   const auto say = [&](const std::string& text) {
-    std::vector<std::string> lines = split_lines(text);
+    std::vector<std::string> lines = config::split_lines(text);
     lines.resize(std::min<std::size_t>(lines.size(), 40));
     for (std::string& line : lines) {
       std::ranges::replace_if(line, [](unsigned char each) { return each < ' '; }, ' ');
@@ -109,10 +110,10 @@ CardStatus card_status(const Facts& facts) {
   const bool copy = !facts.waiting.empty(), member = !facts.name.empty() && !copy;
   const bool connected = member && facts.health && facts.health->hears_gateway;
   const bool idle = !member && !copy && !facts.has_token;
-  const bool has_address = split_lines(facts.routes).size() > 1;
-  const bool has_router = std::ranges::any_of(split_lines(facts.routes), [](const auto& line) {
-    return line.find("\t00000000\t") == line.find('\t');
-  });
+  const bool has_address = config::split_lines(facts.routes).size() > 1;
+  const bool has_router = std::ranges::any_of(
+      config::split_lines(facts.routes),
+      [](const auto& line) { return line.find("\t00000000\t") == line.find('\t'); });
   status.settled = idle || (connected && !facts.has_token);
 
   say(member ? "Joined the fleet " + facts.fleet + " as " + facts.name + "." : "Not joined.");
@@ -156,7 +157,7 @@ CardStatus card_status(const Facts& facts) {
                (input.error.empty() ? "waiting for the first reading" : input.error) + "\n";
   }
   // `attach` prints "TYPE: ERROR" for a sensor that the agent may report, too.
-  for (const std::string& line : split_lines(facts.problems)) {
+  for (const std::string& line : config::split_lines(facts.problems)) {
     if (!of_agent.contains(line)) problems += line + "\n";
   }
   say(problems);

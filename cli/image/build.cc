@@ -16,7 +16,7 @@
 #include "cli/image/disk.h"
 #include "cli/image/packages.h"
 #include "cli/image/stage.h"
-#include "common/base/config/tree.h"
+#include "common/base/config/typed_text.h"
 #include "common/base/text/text.h"
 #include "common/base/version.h"
 #include "common/security/bundle.h"
@@ -373,7 +373,7 @@ Result<void> check_settings(const std::string& file) {
   if (!settings.mistakes.empty()) return {Errc::config, file + " as " + settings.mistakes.front()};
   std::string toml;
   for (const std::string& line : settings.toml) toml += line + "\n";
-  DUNLIN_TRY(config::parse_toml(toml, file));
+  DUNLIN_TRY(config::parse_typed_toml(toml, file));
   return {};
 }
 

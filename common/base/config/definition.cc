@@ -4,6 +4,7 @@
 #include <cctype>
 #include <cstdio>
 
+#include "common/base/config/typed_text.h"
 #include "common/base/text/text.h"
 
 namespace dunlin::config {
@@ -24,11 +25,12 @@ Result<void> check_values(const Tree& tree, int depth) {
   return {};
 }
 
-Result<Tree> parse_hostile(std::string_view toml, const std::string& file) {
+Result<Tree> parse_hostile(std::string_view toml, const std::string& file,
+                           decltype(parse_toml)& parse) {
   const auto opens = [](char c) { return c == '.' || c == '[' || c == '{'; };
   if (std::ranges::count_if(toml, opens) > kOpenersMax)
     return {Errc::config, file + ": has too many tables"};
-  DUNLIN_ASSIGN(Tree tree, parse_toml(toml, file));
+  DUNLIN_ASSIGN(Tree tree, parse(toml, file, nullptr));
   DUNLIN_TRY(check_values(tree, 0));
   return tree;
 }
@@ -111,13 +113,14 @@ Result<Tree> parse_definition(std::string_view line) {
   const Error usage{Errc::config,
                     "the configuration has no such key; a whole input is like {type = \"host\"}"};
   if (!line.starts_with('{')) return usage;
-  DUNLIN_ASSIGN(Tree root, parse_hostile("input = " + std::string(line), "the definition"));
+  DUNLIN_ASSIGN(Tree root,
+                parse_hostile("input = " + std::string(line), "the definition", parse_toml));
   if (root.members.size() != 1) return usage;
   return std::move(root.members[0].value);
 }
 
 Result<std::vector<Tree>> parse_definitions(std::string_view toml, const std::string& file) {
-  DUNLIN_ASSIGN(Tree root, parse_hostile(toml, file));
+  DUNLIN_ASSIGN(Tree root, parse_hostile(toml, file, parse_typed_toml));
   Tree* const found = root.find("input");
   if (found == nullptr) return std::vector{std::move(root)};
   Tree input = std::move(*found);

@@ -10,6 +10,7 @@
 
 #include "common/base/config/nearest.h"
 #include "common/base/config/tree.h"
+#include "common/base/config/typed_text.h"
 #include "common/base/text/text.h"
 #include "common/base/text/units.h"
 
@@ -51,7 +52,7 @@ Result<Tree> parse_file(const std::string& path, Mistake* syntax_error) {
   std::ifstream file(path, std::ios::binary);
   const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
   if (!file.good() && !file.eof()) return Error{Errc::io, path + ": cannot be read"};
-  return parse_toml(text, path, syntax_error);
+  return parse_typed_toml(text, path, syntax_error);
 }
 
 // Returns the extra configuration files beside NAME.toml: first conf.d/*.toml, then NAME.d/*.toml.

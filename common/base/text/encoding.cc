@@ -42,7 +42,7 @@ Error misfit(const std::string& what, const std::string& encoding) {
 }  // namespace
 
 Result<void> check_encoding(const std::string& encoding) {
-  if (encoding.empty()) return {};
+  if (encoding.empty() || encoding == kUtf8Name) return {};
   iconv_t converter = open_iconv(encoding);
   if (converter == nullptr)
     return {Errc::unsupported,
@@ -57,6 +57,14 @@ Result<std::string> decode_text(std::string_view bytes, const std::string& encod
   std::string text;
   DUNLIN_TRY(decoder.decode(bytes, text));
   DUNLIN_TRY(decoder.finish(text));
+  return text;
+}
+
+std::string decode_leniently(std::string_view bytes, const std::string& encoding) {
+  TextDecoder decoder(encoding);
+  std::string text;
+  (void)decoder.decode(bytes, text);
+  (void)decoder.finish(text);
   return text;
 }
 

@@ -24,6 +24,8 @@ Result<void> check_encoding(const std::string& encoding);
 
 // Decodes a whole text, and removes its byte-order mark.
 Result<std::string> decode_text(std::string_view bytes, const std::string& encoding = {});
+// Does the same, but puts kUndecodable in place of bytes that do not fit.
+std::string decode_leniently(std::string_view bytes, const std::string& encoding = {});
 
 // Decodes one source, whose pieces may end within a character. For one thread. Use either decode()
 // and finish(), or splittable() and decode_line().

@@ -7,6 +7,7 @@
 #include "agent/agent_config.h"
 #include "cli/card/card_file.h"
 #include "cli/card/card_status.h"
+#include "common/base/config/typed_text.h"
 #include "common/fleet/input_states.h"
 #include "gateway/server/host/command.h"
 #include "gateway/server/host/files.h"
@@ -15,6 +16,7 @@
 namespace dunlin::card {
 namespace {
 
+using config::split_lines;
 using ::testing::AllOf;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
@@ -45,8 +47,19 @@ TEST(CardText, ReadsTheEncodingsOfEditors) {
   }
   EXPECT_EQ(parse_card("wifi_network = \x93 Caf\xe9 \x80\x94").wifi_network.value, " Café €");
   EXPECT_EQ(parse_card("wifi_password = a\\b#c\"d=’").wifi_password.value, "a\\b#c\"d='");
-  EXPECT_THAT(parse_card("name = a\n[[input]]\ntype = “host\"\nname = \"Bob’s\"").toml,
-              ElementsAre("", "[[input]]", "type = \"host\"", "name = \"Bob’s\""));
+  EXPECT_EQ(parse_card("\xef\xbb\xbfwifi_network = \x81\xe9").wifi_network.value, "?é");
+  EXPECT_EQ(parse_card(little + '\0').name.value, "pond");
+}
+
+TEST(CardText, TakesACommentThatCannotBePartOfItsValue) {
+  const CardFile file = parse_card(
+      "name = pond # north\nwifi_network = Cafe #1\nwifi_password = “pass #word” # new\n"
+      "ip_address = # none\n");
+  EXPECT_THAT(file.mistakes, IsEmpty());
+  EXPECT_EQ(file.name.value, "pond");
+  EXPECT_EQ(file.wifi_network.value, "Cafe #1");
+  EXPECT_EQ(file.wifi_password.value, "pass #word");
+  EXPECT_EQ(parse_card("wifi_password = (saved) # old").wifi_password.value, kSaved);
 }
 
 TEST(CardText, FindsAPastedToken) {
@@ -189,6 +202,13 @@ TEST_F(CardAtBoot, LeavesOutOnlyTheTablesWithMistakes) {
               ElementsAre(HasSubstr("line 7:"), HasSubstr("line 9:"), HasSubstr("line 12:"),
                           HasSubstr("line 16:")));
   EXPECT_THAT(result("conf.d/card.toml"), AllOf(HasSubstr("model"), Not(HasSubstr("host"))));
+}
+
+TEST_F(CardAtBoot, TakesSensorsAsEditorsAndChatsWriteThem) {
+  start_with("```\n" + kFilledIn + "[[Input]]\nType = “Host\"\n```\n");
+  expect_filled_in();
+  EXPECT_EQ(result("mistakes"), "");
+  EXPECT_THAT(result("conf.d/card.toml"), HasSubstr("Host"));
 }
 
 TEST_F(CardAtBoot, TakesPresets) {
