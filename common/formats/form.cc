@@ -4,6 +4,7 @@
 #include <array>
 #include <nlohmann/json.hpp>
 
+#include "common/base/text/encoding.h"
 #include "common/base/text/text.h"
 
 namespace dunlin::formats {
@@ -45,10 +46,15 @@ bool names_secret(const std::string& name) {
 
 }  // namespace
 
-Result<std::string> json_of_form(std::string_view form, const std::string& time_key) {
+Result<std::string> json_of_form(std::string_view form, const std::string& time_key,
+                                 const std::string& encoding) {
   const Error invalid{Errc::malformed, "the message is not a form such as temperature=21&rain=0"};
   const auto in_quotes = [](const std::string& text) {
     return nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  };
+  const auto text_of = [&](std::string_view part) {
+    const std::string bytes = form_decoded(part);
+    return bytes.size() == part.size() ? bytes : decode_leniently(bytes, encoding);
   };
   form = form.substr(0, form.find_last_not_of(std::string_view(" \r\n\0", 4)) + 1);
   std::string members;
@@ -58,8 +64,8 @@ Result<std::string> json_of_form(std::string_view form, const std::string& time_
     const std::size_t equals = pair.find('=');
     if (equals == pair.npos) continue;
     if (!is_form_name(pair.substr(0, equals))) return invalid;
-    const std::string name = form_decoded(pair.substr(0, equals));
-    std::string value = form_decoded(pair.substr(equals + 1));
+    const std::string name = text_of(pair.substr(0, equals));
+    std::string value = text_of(pair.substr(equals + 1));
     if (name == time_key) value = with_two_digits(value);
     if (names_secret(lower(name))) continue;
     members += (members.empty() ? "" : ",") + in_quotes(name) + ":";

@@ -10,8 +10,10 @@
 namespace dunlin::formats {
 
 // Converts a form to a JSON object of texts. Leaves out the members whose names suggest a secret.
-// The value "now" of the member `time_key` becomes null. Errors: `malformed`.
-Result<std::string> json_of_form(std::string_view form, const std::string& time_key);
+// The value "now" of the member `time_key` becomes null. Escapes such as %FC are bytes of
+// `encoding`. Errors: `malformed`.
+Result<std::string> json_of_form(std::string_view form, const std::string& time_key,
+                                 const std::string& encoding);
 
 // Puts *** in place of the values that json_of_form() leaves out. Takes any text.
 std::string without_form_secrets(std::string_view text);

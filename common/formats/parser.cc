@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "common/base/text/encoding.h"
 #include "common/formats/csv_reader.h"
 #include "common/formats/form.h"
 #include "common/formats/json_lines.h"
@@ -207,24 +208,26 @@ DataFormat senml_format(config::Table&, Source source) {
 
 class FormParser final : public Parser {
  public:
-  FormParser(std::shared_ptr<const JsonReader> reader, std::string time_key)
-      : documents_(std::move(reader), Source::messages), time_key_(std::move(time_key)) {}
+  FormParser(std::shared_ptr<const JsonReader> reader, std::string time_key, std::string encoding)
+      : documents_(std::move(reader), Source::messages),
+        time_key_(std::move(time_key)),
+        encoding_(std::move(encoding)) {}
 
   Result<Readings> parse(std::string_view line, const Context& context) override {
     if (without_blanks(line).empty()) return Readings();
-    DUNLIN_ASSIGN(const std::string json, json_of_form(without_blanks(line), time_key_));
+    DUNLIN_ASSIGN(const std::string json, json_of_form(without_blanks(line), time_key_, encoding_));
     return documents_.parse(json, context);
   }
 
  private:
   DocumentParser documents_;
-  const std::string time_key_;
+  const std::string time_key_, encoding_;
 };
 
 DataFormat form_format(config::Table& table, Source) {
   const std::string time = table.text("time", "dateutc");
   const auto reader = std::make_shared<const JsonReader>(JsonReader::from(table, time));
-  return {.make_parser = parsers_of<FormParser>(reader, time),
+  return {.make_parser = parsers_of<FormParser>(reader, time, table.text("encoding", "UTF-8")),
           .time_settings = {time, table.text("time_format"), table.text("timezone")}};
 }
 
@@ -244,7 +247,11 @@ const std::map<std::string, DataFormat (*)(config::Table&, Source)> kFormats = {
 }  // namespace
 
 DataFormat DataFormat::from(config::Table& table, const std::string& name, Source source) {
-  return kFormats.at(name)(table, source);
+  DataFormat format = kFormats.at(name)(table, source);
+  format.encoding = table.text("encoding", "UTF-8");
+  if (const Result<void> known = check_encoding(format.encoding); !known.ok())
+    table.add_error("encoding", known.error().context);
+  return format;
 }
 
 std::vector<std::string> DataFormat::names() {

@@ -55,6 +55,7 @@ struct DataFormat {
   bool whole_messages = false;  // the parser takes a whole message in place of a line
   // The settings that change the times of readings. A file is read again if one of them changes.
   std::vector<std::string> time_settings = {};
+  std::string encoding = {};  // of the source, for a TextDecoder; parsers take UTF-8
 };
 
 }  // namespace dunlin::formats

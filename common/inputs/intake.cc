@@ -8,6 +8,7 @@
 
 #include "common/base/os/files.h"
 #include "common/base/os/stop_event.h"
+#include "common/base/text/utf8.h"
 #include "common/base/time/dated_ahead.h"
 #include "common/base/time/wall_clock.h"
 #include "common/formats/text.h"
@@ -36,15 +37,30 @@ void add_tag_unless_set(Reading& reading, const std::string& key, const std::str
 }  // namespace
 
 Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
-                             const LineSplitter::OnLine& on_line) {
+                             const LineSplitter::OnLine& on_line, TextDecoder* decoder) {
   char buffer[32 * 1024];  // each read ends with an append, whose cost many lines should share
   const ssize_t n = read(fd, buffer, sizeof buffer);
   if (n < 0 && (errno == EINTR || errno == EAGAIN)) return ReadState::nothing;
   if (n < 0) return Error{Errc::io, place + ": " + last_os_error()};
-  lines.feed(std::string_view(buffer, static_cast<std::size_t>(n)), on_line);
+  const std::string_view bytes(buffer, static_cast<std::size_t>(n));
+  lines.feed(decoder != nullptr ? decoder->splittable(bytes) : bytes, on_line);
   if (n > 0) return ReadState::some;
   lines.finish(on_line);
   return ReadState::end;
+}
+
+DataFormat for_sample(DataFormat format, const Input::Sample& sample) {
+  if (is_utf8(sample.message) && !sample.message.contains('\0')) format.encoding.clear();
+  return format;
+}
+
+Result<std::string_view> decoded_line(TextDecoder& decoder, const Result<std::string_view>& line) {
+  if (!line.ok()) return line;
+  Result<std::string_view> text = decoder.decode_line(*line);
+  if (text.ok()) return text;
+  Error error = text.error();
+  error.context += R"(; name the source's encoding, as in encoding = "windows-1252")";
+  return error;
 }
 
 std::string format_key(config::Table& table) {
@@ -64,13 +80,15 @@ Result<void> parse_sample(const InputFormat& format, const Input::Sample& sample
                           SelfDefiningStreams::Times times) {
   if (!sample.topic.empty()) return {Errc::invalid_argument, "only MQTT has topics"};
   SelfDefiningStreams streams(times);
-  DUNLIN_TRY(Intake(format, "message", streams, sink).take_message(sample.message, sink.now()));
+  DUNLIN_TRY(Intake({for_sample(format.data, sample), format.stream}, "message", streams, sink)
+                 .take_message(sample.message, sink.now()));
   return streams.flush(sink);
 }
 
 Intake::Intake(const InputFormat& format, std::string place, SelfDefiningStreams& streams,
                InputSink& sink)
-    : parser_(format.data.make_parser()),
+    : decoder_(format.data.encoding),
+      parser_(format.data.make_parser()),
       whole_messages_(format.data.whole_messages),
       stream_(format.stream),
       place_(std::move(place)),
@@ -81,9 +99,11 @@ void Intake::report(const std::string& where, const Error& error) {
   if (!quiet_) sink_.report(where, error);
 }
 
-Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& line) {
+Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& bytes) {
   const auto where = [&] { return number == 0 ? place_ : place_ + ":" + std::to_string(number); };
-  if (line.ok() && !shown_ && !without_blanks(*line).empty()) sink_.received(place_, *line);
+  const Result<std::string_view> line = decoded_line(decoder_, bytes);
+  const std::string_view received = line.value_or(bytes.value_or({}));
+  if (!shown_ && !without_blanks(received).empty()) sink_.received(place_, received);
   // Lines with their own time stamps share one clock reading for each read().
   bool is_fresh = arrival_ || !piece_arrival_ || parser_->reads_now();
   if (is_fresh) piece_arrival_ = arrival_ ? *arrival_ : sink_.now();
@@ -137,7 +157,7 @@ LineSplitter::OnLine Intake::taker(Result<void>& state) {
 
 Result<void> Intake::feed(std::string_view bytes) {
   Result<void> state;
-  lines_.feed(bytes, taker(state));
+  lines_.feed(decoder_.splittable(bytes), taker(state));
   return state;
 }
 
@@ -151,7 +171,7 @@ Result<void> Intake::finish() {
 Result<void> Intake::take_message(std::string_view bytes, const Stamp& arrival, Tags tags) {
   tags_ = std::move(tags);
   arrival_ = arrival;
-  DUNLIN_TRY(whole_messages_ ? take(0, bytes) : feed(bytes));
+  DUNLIN_TRY(whole_messages_ ? take(0, decoder_.splittable(bytes)) : feed(bytes));
   return finish();
 }
 
@@ -170,7 +190,7 @@ int Intake::limit_wait(int wait_ms) const {
 
 Result<ReadState> Intake::read_some(int fd) {
   Result<void> state;
-  DUNLIN_ASSIGN(const ReadState read, read_lines(fd, place_, lines_, taker(state)));
+  DUNLIN_ASSIGN(const ReadState read, read_lines(fd, place_, lines_, taker(state), &decoder_));
   DUNLIN_TRY(state);
   if (read == ReadState::end) DUNLIN_TRY(finish());
   DUNLIN_TRY(streams_.flush(sink_));

@@ -4,6 +4,7 @@
 #include <stop_token>
 #include <string>
 
+#include "common/base/text/encoding.h"
 #include "common/core/log/tags.h"
 #include "common/formats/lines.h"
 #include "common/formats/parser.h"
@@ -29,15 +30,20 @@ struct InputFormat {
 // Implements Input::take_sample() for a source without topics.
 Result<void> parse_sample(const InputFormat& format, const Input::Sample& sample, InputSink& sink,
                           SelfDefiningStreams::Times times = SelfDefiningStreams::Times::live);
+// Returns the format for a sample. People paste it as UTF-8, whatever the source sends.
+DataFormat for_sample(DataFormat format, const Input::Sample& sample);
+// Calls TextDecoder::decode_line(), whose error then names the key `encoding`. Passes other errors
+// on.
+Result<std::string_view> decoded_line(TextDecoder& decoder, const Result<std::string_view>& line);
 // Reads the key `format`.
 std::string format_key(config::Table& table);
 
 enum class ReadState { some, nothing, end };
 
 // Passes the result of one read(2) to `lines`; the last line of the input needs no newline. Returns
-// `io` with a text that starts with `place`.
+// `io` with a text that starts with `place`. The bytes go through `decoder`, unless it is null.
 Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
-                             const LineSplitter::OnLine& on_line);
+                             const LineSplitter::OnLine& on_line, TextDecoder* decoder = nullptr);
 
 // Turns the bytes of one source, such as a connection or a message, into readings of `streams`.
 // Reports a malformed line as "place:number". Lines are limited to 64 KiB; the rest of a longer one
@@ -75,7 +81,10 @@ class Intake {
   void set_quiet() { quiet_ = true; }
 
   // Skips the first line, which may be incomplete.
-  void begin_in_the_middle() { skip_ = true; }
+  void begin_in_the_middle() {
+    skip_ = true;
+    decoder_.begin_in_the_middle();
+  }
 
   // Reads once from `fd` and turns the complete lines into readings. Returns `io` if the read
   // fails.
@@ -94,8 +103,9 @@ class Intake {
   // Returns a function that takes lines until one fails, and puts that error into `state`.
   LineSplitter::OnLine taker(Result<void>& state);
   // `number` is that of the line, or 0 for a whole message.
-  Result<void> take(std::uint64_t number, const Result<std::string_view>& line);
+  Result<void> take(std::uint64_t number, const Result<std::string_view>& bytes);
 
+  TextDecoder decoder_;
   const std::unique_ptr<Parser> parser_;
   const bool whole_messages_;
   const std::string stream_, place_;

@@ -181,6 +181,7 @@ class Replay {
     skip_to_.reset();
     untimed_backlog_ = 0;
     check_ = options_.meaning;
+    decoder_ = TextDecoder(options_.format.data.encoding);
     Result<void> state;
     const LineSplitter::OnLine on_line = [&](std::uint64_t number, Result<std::string_view> line) {
       if (!state.ok() || other_file_ || stop_.stop_requested()) return;
@@ -190,6 +191,7 @@ class Replay {
     std::uint64_t size = 0;
     Successor successor;
     bool truncated = false, has_new_lines = false;
+    char last = '\n';
     while (state.ok() && !other_file_ && !stop_.stop_requested()) {
       const ssize_t n = read(file.get(), buffer.data(), buffer.size());
       if (n < 0 && errno == EINTR) continue;
@@ -198,10 +200,11 @@ class Replay {
       if (n > 0) {
         successor.polls = 0;
         const std::string_view bytes(buffer.data(), static_cast<std::size_t>(n));
-        if (const Result<void> ends = check_line_ends(size == bytes.size() ? bytes : "");
-            !ends.ok())
+        const std::string_view text = decoder_.splittable(bytes);
+        if (const Result<void> ends = check_line_ends(size == bytes.size() ? text : ""); !ends.ok())
           return Error{Errc::config, path + ": " + ends.error().context};
-        lines.feed(bytes, on_line);
+        lines.feed(text, on_line);
+        if (!text.empty()) last = text.back();
         has_new_lines = lines.offset() > 0;
         tail += bytes.substr(bytes.size() - std::min(bytes.size(), kFileTailBytes));
         tail.erase(0, tail.size() - std::min(tail.size(), kFileTailBytes));
@@ -229,8 +232,7 @@ class Replay {
     // A copy, a rotation or a crash may cut a row. Neither of its parts has the right values.
     const bool at_end = !other_file_ && !skip_to_;
     const std::string_view row_ends = options_.is_csv ? "\n" : "\n}]";
-    const bool cut =
-        at_end && options_.follow && !tail.empty() && row_ends.find(tail.back()) == row_ends.npos;
+    const bool cut = at_end && options_.follow && !row_ends.contains(last);
     const bool was_last = identified_ && (former_source_.empty() || source_ == former_source_);
     if (at_end && (follows || (pass == Pass::rest && was_last))) {
       cut_is_news_ = begins_cut_ = cut;
@@ -280,12 +282,15 @@ class Replay {
     if (n <= 0 || n == std::ssize(start)) return n != 0;
     const std::unique_ptr<Parser> parser = options_.format.data.make_parser();
     bool found = false;
-    const LineSplitter::OnLine look = [&](std::uint64_t, Result<std::string_view> line) {
-      const auto read = parser->parse(*line, {options_.format.stream, now_.time_us});
+    TextDecoder decoder(options_.format.data.encoding);
+    const LineSplitter::OnLine look = [&](std::uint64_t, const Result<std::string_view>& bytes) {
+      const Result<std::string_view> line = decoded_line(decoder, bytes);
+      const Result<std::span<Reading>> read =
+          line.ok() ? parser->parse(*line, {options_.format.stream, now_.time_us}) : line.error();
       found = found || !read.ok() || !read->empty();
     };
     LineSplitter lines(kFileLineBytesMax);
-    lines.feed({start.data(), static_cast<std::size_t>(n)}, look);
+    lines.feed(decoder.splittable({start.data(), static_cast<std::size_t>(n)}), look);
     lines.finish(look);
     return found || !parser->finish().ok();
   }
@@ -301,8 +306,10 @@ class Replay {
   }
 
   Result<void> take(std::uint64_t offset, std::uint64_t number,
-                    const Result<std::string_view>& line) {
-    check_ = mixed(check_, line.ok() ? *line : std::string_view());
+                    const Result<std::string_view>& bytes) {
+    // The hash is that of the file's own bytes, so that a change of `encoding` keeps the position.
+    check_ = mixed(check_, bytes.value_or({}));
+    const Result<std::string_view> line = decoded_line(decoder_, bytes);
     // After the file was truncated, its first line may be a new header or just the next row. Detect
     // the columns again unless the line continues the old ones. The rest of a cut row may precede
     // it.
@@ -317,14 +324,18 @@ class Replay {
     for (Reading& reading : read.ok() ? *read : std::span<Reading>())
       repeated_hour_.resolve(reading, caught_up_ ? now_.utc() : std::nullopt);
     if (was_read(offset)) return {};
-    if (!read.ok() && read.error().code == Errc::config && pass_ == Pass::rest && !identified_) {
+    // The rest of a cut row may begin within a character.
+    const bool undecoded = bytes.ok() && !line.ok() && !(number == 1 && begins_cut_);
+    const bool waits = undecoded || (!read.ok() && read.error().code == Errc::config);
+    if (waits && pass_ == Pass::rest && !identified_) {
       other_file_ = true;
       return {};
     }
-    if (!read.ok() && read.error().code == Errc::config) {
+    if (waits) {
       DUNLIN_TRY(streams_.flush(sink_));
-      const std::string place = identified_ ? path_ + ":" + std::to_string(number) : path_;
-      return {Errc::config, place + ": " + read.error().context};
+      const std::string place =
+          identified_ || undecoded ? path_ + ":" + std::to_string(number) : path_;
+      return Error{Errc::config, place + ": " + read.error().context, read.error().reason};
     }
     const auto report = [&](const Error& error) {
       sink_.report(path_ + ":" + std::to_string(number), error);
@@ -479,6 +490,7 @@ class Replay {
   // State of the current file.
   std::string path_;
   Pass pass_ = Pass::resume;
+  TextDecoder decoder_;
   std::uint64_t check_ = 0;
   std::string source_;
   bool identified_ = false, other_file_ = false;

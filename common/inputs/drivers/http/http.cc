@@ -52,8 +52,8 @@ class HttpInput final : public Input {
     const Tags tags = station_tags(sample.message);
     SelfDefiningStreams streams;
     streams.refuse_long_texts();
-    DUNLIN_TRY(
-        Intake(format_, "message", streams, sink).take_message(sample.message, sink.now(), tags));
+    DUNLIN_TRY(Intake({for_sample(format_.data, sample), format_.stream}, "message", streams, sink)
+                   .take_message(sample.message, sink.now(), tags));
     return streams.flush(sink);
   }
 

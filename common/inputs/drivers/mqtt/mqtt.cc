@@ -344,6 +344,7 @@ class MqttInput final : public Input {
     }
     if (pattern == nullptr)
       return {Errc::invalid_argument, "`topics` does not match " + excerpt(topic)};
+    options_.format = for_sample(options_.format, sample);
     const Result<void> taken = take({topic, sample.message, sink.now()}, *pattern, sink);
     if (!taken.ok()) sink.report("topic " + excerpt(topic), taken.error());
     return streams_.flush(sink);

@@ -9,6 +9,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <fstream>
+
 #include "common/base/os/file_descriptor.h"
 #include "common/inputs/drivers/stdin/stdin.h"
 #include "dunlin/transport.h"
@@ -139,6 +141,95 @@ TEST_P(EveryFormat, Mqtt) {
     return Result<std::unique_ptr<Transport>>(std::make_unique<OneMessage>(bytes));
   });
   expect_reading(input("type = 'mqtt'\nurl = 'onemessage://x'\ntopics = ['topic']"));
+}
+
+std::string in_utf16(std::u16string_view text) {
+  std::string bytes = "\xff\xfe";
+  for (const char16_t unit : text) bytes += {static_cast<char>(unit), static_cast<char>(unit >> 8)};
+  return bytes;
+}
+
+class InputEncoding : public ::testing::Test {
+ protected:
+  std::unique_ptr<Input> input(const std::string& keys) const {
+    test::MadeInput made = test::make_input(keys + "\nstream = 'air'\n");
+    EXPECT_THAT(made.errors, ::testing::IsEmpty());
+    return std::move(made.input);
+  }
+  std::string file_keys() const {
+    return "type = 'file'\nformat = 'csv'\nfile = '" + folder_.file("bytes") + "'\n";
+  }
+  // Returns the values of each row.
+  std::vector<std::string> rows() const {
+    std::vector<std::string> all = sink_.lines();
+    for (std::string& row : all) row.erase(0, row.find(' ', 4) + 1);
+    return all;
+  }
+  void await_rows(std::size_t count) const {
+    ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= count; }));
+  }
+
+  test::TempDir folder_;
+  test::FakeSink sink_;
+};
+
+TEST_F(InputEncoding, AFileWaitsForTheKeyAndThenGoesOn) {
+  folder_.write("bytes", "n,note\n1,shut\n2,T\xfcr \x96 5 \x80\n3,shut\n");
+  const Result<void> refused = input(file_keys())->run(sink_, {});
+  ASSERT_FALSE(refused.ok());
+  EXPECT_EQ(refused.error().code, Errc::config);
+  EXPECT_THAT(refused.error().context, ::testing::ContainsRegex("bytes:3: .*encoding = "));
+  EXPECT_THAT(rows(), ::testing::ElementsAre("n=1 note='shut'"));
+  // The read position does not depend on the key.
+  for (const std::string encoding : {"windows-1252", "iso-8859-1"}) {
+    EXPECT_TRUE(input(file_keys() + "encoding = '" + encoding + "'")->run(sink_, {}).ok());
+    EXPECT_THAT(rows(), ::testing::ElementsAre("n=1 note='shut'", "n=2 note='Tür – 5 €'",
+                                               "n=3 note='shut'"));
+  }
+}
+
+TEST_F(InputEncoding, AFileInUtf16MayGrowWithinACharacter) {
+  // U+010A has the byte of a line feed.
+  const std::string bytes = in_utf16(u"n,note\r\n1,€\r\n2,\u010a😀\r\n");
+  folder_.write("bytes", bytes.substr(0, bytes.size() - 5));
+  {
+    const test::InputRun run(sink_, input(file_keys() + "follow = true"));
+    await_rows(1);
+  }
+  std::ofstream(folder_.file("bytes"), std::ios::app) << bytes.substr(bytes.size() - 5);
+  const test::InputRun run(sink_, input(file_keys() + "follow = true"));
+  await_rows(2);
+  EXPECT_THAT(rows(), ::testing::ElementsAre("n=1 note='€'", "n=2 note='\u010a😀'"));
+  EXPECT_THAT(sink_.reports(), ::testing::IsEmpty());
+}
+
+TEST_F(InputEncoding, ALiveSourceLosesOnlyTheLineThatDoesNotFit) {
+  const std::string file = folder_.write("bytes", "{\"s\":\"\x80\"}\n{\"s\":\"shut\"}\n");
+  const std::string keys = "type = 'exec'\ninterval = '1h'\ncommand = ['cat', '" + file + "']\n";
+  {
+    const test::InputRun run(sink_, input(keys));
+    await_rows(1);
+  }
+  ASSERT_THAT(sink_.reports(), ::testing::SizeIs(1));
+  EXPECT_EQ(sink_.reports()[0].error.reason, kEncodingReason);
+  const test::InputRun run(sink_, input(keys + "encoding = 'windows-1252'"));
+  await_rows(3);
+  EXPECT_THAT(rows(), ::testing::ElementsAre("s='shut'", "s='€'", "s='shut'"));
+}
+
+TEST_F(InputEncoding, AppliesToMessagesAndFormsButNotToPastedSamples) {
+  const std::string http = "type = 'http'\nlisten = '127.0.0.1:1'\nencoding = 'windows-1252'\n";
+  const std::string mqtt =
+      "type = 'mqtt'\nurl = 'mqtt://127.0.0.1:1'\ntopics = ['a']\nencoding = 'windows-1252'";
+  for (const std::string& keys : {http, mqtt}) {
+    for (const std::string& message :
+         {std::string("{\"s\":\"\x80\"}"), in_utf16(u"{\"s\":\"€\"}"), std::string(R"({"s":"€"})")})
+      EXPECT_TRUE(input(keys)->take_sample({message, ""}, sink_).ok());
+  }
+  EXPECT_TRUE(input(http + "format = 'form'")->take_sample({"s=%80", ""}, sink_).ok());
+  EXPECT_EQ(rows(), std::vector<std::string>(7, "s='€'"));
+  EXPECT_THAT(test::make_input("type = 'stdin'\nencoding = 'ansi'").errors,
+              ::testing::ElementsAre(::testing::HasSubstr("windows-1252")));
 }
 
 }  // namespace

@@ -145,9 +145,9 @@ TEST_F(CsvInputTest, ReadsAHeaderOfSeveralLines) {
 }
 
 TEST_F(CsvInputTest, ReadsDecimalCommasAndOtherHabitsOfSpreadsheets) {
-  // Latin-1 with a byte-order mark, blanks and an extra separator.
-  ASSERT_TRUE(replay("\xef\xbb\xbfZeit; Temp \xb0"
-                     "C ;Menge;\n1.3.2024 9:05;21,5 ;1.021,25;\n01.03.2024 09:15; 9,9; -3;\n",
+  // A byte-order mark, blanks and an extra separator.
+  ASSERT_TRUE(replay("\ufeffZeit; Temp °C ;Menge;\n1.3.2024 9:05;21,5 ;1.021,25;\n01.03.2024 "
+                     "09:15; 9,9; -3;\n",
                      "time = \"Zeit\"\ntime_format = \"%d.%m.%Y %H:%M\"\n")
                   .ok());
   EXPECT_THAT(lines(), ElementsAre("Temp \u00b0C=21.5 Menge=1021.25", "Temp \u00b0C=9.9 Menge=-3"));
