@@ -43,20 +43,37 @@ bool is_synchronised_by_ntp() {
   // This is timedatectl's test; some daemons leave the flag STA_UNSYNC set on purpose. But ntpd
   // reports an error of 16 microseconds from its start, before any server has answered.
   constexpr long kErrorMaxUs = 16'000'000, kInitialErrorOfNtpdUs = 16;
-  if (timex state{}; may_ask && ::adjtimex(&state) >= 0)
-    return state.maxerror < kErrorMaxUs && state.esterror != kInitialErrorOfNtpdUs;
+  if (timex state{}; may_ask && ::adjtimex(&state) >= 0) {
+    // BusyBox's ntpd reports no error. It only hands each measured offset to the kernel, which
+    // works it off within some polls. STA_PLL alone proves nothing, because ntpd sets it at once.
+    const bool is_steered = (state.status & STA_PLL) != 0 && state.offset != 0;
+    return is_steered || (state.maxerror < kErrorMaxUs && state.esterror != kInitialErrorOfNtpdUs);
+  }
   return ::access("/run/systemd/timesync/synchronized", F_OK) == 0;
+}
+
+// Returns whether KVM, Xen or Hyper-V gives this machine the time of its host. That holds also
+// where the kernel prefers another clock source. Other hypervisors emulate a hardware clock.
+bool has_hypervisor_clock() {
+  const Result<std::string> sources =
+      read_small_file("/sys/devices/system/clocksource/clocksource0/available_clocksource");
+  std::istringstream names(sources.ok() ? *sources : "");
+  for (std::string name; names >> name;) {
+    if (name == "kvm-clock" || name == "xen" || name.starts_with("hyperv_clocksource")) return true;
+  }
+  return false;
 }
 
 // Returns whether a hardware clock shows the system's time. A container sees the clocks of its
 // host, whose system clock it shares. A hardware clock without a battery restarts in the distant
-// past.
+// past. A hypervisor's clock cannot be read, so it counts unless a readable clock disagrees.
 bool hardware_clock_agrees() {
   const auto number_in = [](const std::string& path) -> std::optional<std::int64_t> {
     const Result<std::string> text = read_small_file(path);
     if (!text.ok()) return std::nullopt;
     return number_from<std::int64_t>(text->substr(0, text->find('\n')));
   };
+  bool disagrees = false;
   for (const char* const name : {"rtc0", "rtc1"}) {
     const std::string folder = std::string("/sys/class/rtc/") + name;
     // A Raspberry Pi 5 reports its battery, which it usually lacks. Its clock still agrees once NTP
@@ -68,8 +85,9 @@ bool hardware_clock_agrees() {
         std::abs(*seconds - system_utc() / 1'000'000) <=
             NodeClock::kDriftMax / std::chrono::seconds(1))
       return true;
+    disagrees = disagrees || seconds.has_value();
   }
-  return false;
+  return !disagrees && has_hypervisor_clock();
 }
 
 const char* name_of(ClockSource source) {

@@ -36,6 +36,14 @@ class Machine:
         for name, value in {"since_epoch": round(time.time() + ahead), **more}.items():
             (self.folder / "rtc/rtc0" / name).write_text(f"{value}\n")
 
+    def show_clock_sources(self, names):
+        """Sets the clock sources that the kernel could use, such as "tsc kvm-clock"."""
+        (self.folder / "clock_sources").write_text(f"{names} \n")
+
+    def steer(self, offset_us):
+        """Turns the kernel's phase-locked loop on, and leaves its estimates of the error at 16 s."""
+        (self.folder / "pll_offset").write_text(f"{offset_us}\n")
+
     @property
     def environment(self):
         faketime, = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")

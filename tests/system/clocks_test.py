@@ -333,3 +333,25 @@ def test_a_good_clock_spares_the_wait(rig):
         node = Node(rig, "gateway", name).start(**machine.environment | {"DUNLIN_TRUST_CLOCK": trust})
         same(f"whether {name} waits", bool(node.problems("clock_unconfirmed")), waits)
         node.stop()
+
+
+def test_a_hypervisor_or_the_ntpd_of_busybox_spares_the_wait(rig):
+    def waits(name, sources="tsc hpet", hardware=None, offset_us=None):
+        machine = Machine(rig, name, A_WEEK_AGO)
+        machine.show_clock_sources(sources)
+        if hardware is not None:
+            machine.show_hardware_clock(hardware)
+        if offset_us is not None:
+            machine.steer(offset_us)
+        node = Node(rig, "gateway", name).start(**machine.environment)
+        found = bool(node.problems("clock_unconfirmed"))
+        node.stop()
+        return found
+
+    assert waits("bare")
+    assert not waits("kvm", "tsc kvm-clock acpi_pm")
+    assert not waits("xen", "xen tsc")
+    assert not waits("hyper-v", "hyperv_clocksource_tsc_page acpi_pm")
+    assert waits("resumed", "kvm-clock", hardware=0)
+    assert not waits("busybox", offset_us=-730)
+    assert waits("ntpd-without-a-server", offset_us=0)

@@ -3,7 +3,8 @@
 // TEST_KERNEL names a folder. Its file `boot_id` replaces the kernel's, and NTP keeps the clock
 // while the file `ntp` exists. TEST_UPTIME_OFFSET is added to the uptime, in seconds. With
 // TEST_KILL_ON_ADJTIMEX, a filter of system calls kills the process that asks about NTP. The folder
-// `rtc` replaces /sys/class/rtc.
+// `rtc` replaces /sys/class/rtc, and the file `clock_sources` the kernel's list of these. The file
+// `pll_offset` has the microseconds that a daemon like BusyBox's ntpd has handed to the kernel.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <linux/filter.h>
@@ -18,6 +19,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <ctime>
+#include <fstream>
 #include <iterator>
 #include <string>
 #include <string_view>
@@ -54,6 +56,11 @@ extern "C" int adjtimex(timex* state) {
   // Without a server, the kernel says what it does just after ntpd has started.
   state->maxerror = 50'000;
   state->esterror = ntp ? 1000 : 16;
+  state->offset = 0;
+  if (std::ifstream(file("pll_offset")) >> state->offset) {
+    state->status = STA_PLL | STA_UNSYNC;
+    state->maxerror = state->esterror = 16'000'000;
+  }
   return ntp ? TIME_OK : TIME_ERROR;
 }
 
@@ -72,6 +79,8 @@ extern "C" int open(const char* path, int flags, ...) {
   constexpr std::string_view kClocks = "/sys/class/rtc/";
   if (std::string_view(path).starts_with(kClocks))
     return ::openat(AT_FDCWD, (file("rtc/") + (path + kClocks.size())).c_str(), flags, mode);
+  if (std::string_view(path).ends_with("/clocksource0/available_clocksource"))
+    return ::openat(AT_FDCWD, file("clock_sources").c_str(), flags, mode);
   const bool is_boot_id = std::strcmp(path, "/proc/sys/kernel/random/boot_id") == 0;
   return ::openat(AT_FDCWD, is_boot_id ? file("boot_id").c_str() : path, flags, mode);
 }
