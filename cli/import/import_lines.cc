@@ -51,7 +51,7 @@ Result<bool> convert_json_line(std::string_view text, std::string& line) try {
     line += "," + query::escaped_line_key(key) + "=" + query::escaped_line_key(value);
   char separator = ' ';
   for (const auto& [key, value] : fields.items()) {
-    if (key == kNanosField && is_point) {
+    if (key == kNanosField && (is_point || value == 0)) {
       if (value.is_number_integer()) time += value.get<std::int64_t>() % 1000;
       continue;
     }

@@ -43,6 +43,12 @@ class BatchSink {
     return append(schema, std::move(rows), false);
   }
 
+  // Like append(), for readings that have their source's times. A source may send these again, or
+  // revise them. The sink of a running node makes each of them count once (sampling/repeats.h).
+  virtual Result<void> append_dated(const StreamSchema& schema, Rows rows) {
+    return append(schema, std::move(rows), false);
+  }
+
   // Drivers do not call the next five functions; SelfDefiningStreams and hand_over() do.
   virtual bool cleans() const { return false; }
   // Applies the input's cleaning steps (inputs/cleaning/steps.h).

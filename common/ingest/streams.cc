@@ -365,6 +365,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   if (stream.schema.fields.size() < width) return add_clean(reading, stamp, sink);
   append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
   if (!reading.time_us) ++stamped_;
+  stream.dated = stream.dated || (reading.time_us && times_ != Times::believed);
   stream.arrival_us = stamp.time_us;
   if (reading.reached) stream.rows.reached(source_, *reading.reached);
   if (!stream.queued) pending_.push_back(&stream);
@@ -384,9 +385,11 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
           "readings of " + excerpt(stream.schema.name) +
           " are dated ahead, so they count late; check `timezone` and the sensor's clock");
   }
+  const bool dated = std::exchange(stream.dated, false);
   Result<void> result = repeated_ && !stream.provisional
                             ? sink.append_new(stream.schema, std::move(rows))
-                            : sink.append(stream.schema, std::move(rows), stream.provisional);
+                        : dated ? sink.append_dated(stream.schema, std::move(rows))
+                                : sink.append(stream.schema, std::move(rows), stream.provisional);
   if (result.ok() || result.error().code == Errc::closed) return result;
   if (result.error().reason == "fields_dropped") {
     // The sink has stored the rest (sampler.cc). The dropped fields give back their room and quota.

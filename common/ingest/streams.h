@@ -90,6 +90,7 @@ class SelfDefiningStreams {
     Rows rows = {};
     std::size_t text_bytes = 0;
     bool provisional = false;
+    bool dated = false;           // a row has the time of its source
     std::int64_t arrival_us = 0;  // of the last row
     bool queued = false;          // whether this stream is in the list of streams to flush
     bool sparse = false;          // it has had more fields than one batch can have

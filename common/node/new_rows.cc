@@ -103,7 +103,8 @@ Result<ReadingsByPlace> shown_readings(query::Reader& reader, const NodeId& node
         place.assign(row.begin(), row.begin() + 5);
         reading.first = std::get<std::int64_t>(row[3]);
         DUNLIN_TRY(add_tags(row[2], reading.second));
-        if (row[6].index() != 0) reading.second[std::string(kNanosField)] = text_of(row[6]);
+        if (row[6].index() != 0 && text_of(row[6]) != text_of(0.0))
+          reading.second[std::string(kNanosField)] = text_of(row[6]);
       }
       std::string value = text_of(row[5]);
       if (!value.empty()) reading.second[std::get<std::string>(row[4])] = std::move(value);
@@ -205,6 +206,7 @@ Values values_of_row(const StreamSchema& schema, const Rows& rows, std::size_t r
   Values values;
   for (std::size_t i = 0; i < rows.fields(); ++i) {
     std::string value = text_of(rows, rows.cell(row, i), schema.fields[i]);
+    if (schema.fields[i].name == kNanosField && value == text_of(0.0)) continue;
     if (!value.empty()) values[schema.fields[i].name] = std::move(value);
   }
   return values;

@@ -155,7 +155,8 @@ class AttachmentPlanner {
     Field merged{field};
     const Catalog& catalog = *context_.catalog;
     const auto is_of_sensor = [&](const Catalog::Shape& shape) {
-      return shape.has_points() == !tag_value(name.tags, kDatabaseTag).empty() &&
+      const bool has_database = std::ranges::count(shape.fields, kDatabaseTag, &Field::name) > 0;
+      return has_database == !tag_value(name.tags, kDatabaseTag).empty() &&
              std::ranges::all_of(name.tags, [&](const auto& tag) {
                return std::ranges::count(shape.fields, tag.first, &Field::name) > 0;
              });

@@ -30,9 +30,8 @@ struct RefusedReadings {
 struct Block {
   const series::Catalog::Log* log = nullptr;
   series::SegmentRows::Part part;
-  // The next two members are set only if the schema has the tag that makes readings points.
-  const series::FieldColumn* databases = nullptr;  // the values of that tag
-  std::int64_t logged = 0;  // the logical time of the entry, in 4096ths of a millisecond
+  // The logical time of the entry, in 4096ths of a millisecond. It is set only if has_points().
+  std::int64_t logged = 0;
 
   // Returns the tags and fields. A tag has the type FieldType::tag. A field that a correction has
   // joined into another has no name and no values.
@@ -49,9 +48,8 @@ struct Block {
   // Returns whether a reading is a point (common/core/log/points.h). Of two points with the same
   // series, time and nanos(), the one with the greater write_order() replaces the other, field by
   // field.
-  bool is_point(std::size_t at) const {
-    return databases != nullptr && !databases->tag_value(at).empty();
-  }
+  bool is_point(std::size_t at) const { return part.columns->is_point(at); }
+  bool has_points() const { return part.columns->shape->has_points(); }  // the schema allows them
   std::int64_t nanos(std::size_t at) const;
   using WriteOrder = std::tuple<std::int64_t, LogId, Seq, std::uint64_t>;
   WriteOrder write_order(std::size_t at) const { return {logged, log->log, part.seq, row(at)}; }

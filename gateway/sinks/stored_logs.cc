@@ -4,7 +4,6 @@
 
 #include "common/base/time/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
-#include "common/core/log/points.h"
 #include "common/series/corrections/corrector.h"
 #include "common/storage/history/history.h"
 #include "common/storage/logs/anchors.h"
@@ -30,16 +29,6 @@ std::size_t text_bytes_of(const series::SegmentRows::Part& part) {
       bytes += values.tag(at) == CellTag::text ? values.text(at).size() : 0;
   }
   return bytes;
-}
-
-// Returns the values of the tag that makes readings points, or null if they have no such tag.
-const series::FieldColumn* databases_of(const series::SegmentRows::Columns& columns) {
-  if (columns.shape->summary) return nullptr;
-  for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
-    const Field& field = columns.shape->fields[i];
-    if (field.type == FieldType::tag && field.name == kDatabaseTag) return &columns.fields[i];
-  }
-  return nullptr;
 }
 
 // Returns the logical time of each unprocessed entry in 4096ths of a millisecond. Only this time
@@ -238,7 +227,7 @@ std::optional<std::size_t> StoredLogs::add(const series::FollowedSegment& segmen
     out.damage = "readings of log " + request.log.log.to_string() + ": their stream is not defined";
   if (defined < segment.readings || (!timed && (!overdue || request.awaits_anchors)))
     return std::nullopt;
-  const auto has_points = [](const auto& part) { return databases_of(*part.columns) != nullptr; };
+  const auto has_points = [](const auto& part) { return part.columns->shape->has_points(); };
   std::map<Seq, std::int64_t> logged;
   if (request.values && std::ranges::any_of(rows->parts(), has_points)) {
     Result<std::map<Seq, std::int64_t>> times =
@@ -268,10 +257,7 @@ std::optional<std::size_t> StoredLogs::add(const series::FollowedSegment& segmen
     if (blocks == nullptr) continue;
     blocks->push_back({log, part});
     batch.has_undated = batch.has_undated || !part.started;
-    if (!logged.empty()) {
-      blocks->back().databases = databases_of(*part.columns);
-      blocks->back().logged = logged[part.seq];
-    }
+    if (!logged.empty()) blocks->back().logged = logged[part.seq];
     batch.readings += part.end - part.begin;
   }
   batch.segments.push_back(std::move(rows));

@@ -65,6 +65,11 @@ class CleaningSink final : public InputSink {
     const StreamSchema wider = widened(schema);
     return noted(sink_.append_new(wider, tagged(wider, rows)));
   }
+  Result<void> append_dated(const StreamSchema& schema, Rows rows) override {
+    if (tags_.empty()) return noted(sink_.append_dated(schema, std::move(rows)));
+    const StreamSchema wider = widened(schema);
+    return noted(sink_.append_dated(wider, tagged(wider, rows)));
+  }
 
   Stamp now() override { return sink_.now(); }
   Result<SourcePosition> position(const std::string& source) override {

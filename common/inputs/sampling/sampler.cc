@@ -21,7 +21,9 @@
 #include "common/ingest/streams.h"
 #include "common/inputs/sampling/backlogs.h"
 #include "common/inputs/sampling/delivered_inputs.h"
+#include "common/inputs/sampling/forecasts.h"
 #include "common/inputs/sampling/mixed_fields.h"
+#include "common/inputs/sampling/repeats.h"
 #include "common/inputs/sampling/silent_series.h"
 #include "common/inputs/trial/reading_text.h"
 #include "common/node/node.h"
@@ -46,6 +48,11 @@ constexpr auto kAsleepAfter = std::chrono::minutes(30);
 constexpr std::size_t kLastReadingBytesMax = 300;
 // Before an input resumes a file, it waits this long for its earlier readings to reach the disk.
 constexpr auto kStoredWithin = std::chrono::seconds(5);
+// A peer's input waits this long for a first link before it reads a file. The wait is short if the
+// peer has never met another one, and long while a link delivers.
+constexpr Duration kLinkWithin = std::chrono::seconds(30),
+                   kFirstLinkWithin = std::chrono::seconds(3);
+constexpr Duration kCaughtUpWithin = std::chrono::minutes(5);
 // An input that ran this long before it failed restarts with the shortest delay again.
 constexpr auto kRanWell = std::chrono::minutes(1);
 // An input counts as failing after this many errors without a reading in between.
@@ -75,6 +82,11 @@ std::string rough_count(std::uint64_t count) {
   std::uint64_t power = 1;
   while (count / power >= 10) power *= 10;
   return power == 1 ? std::to_string(count) : "at least " + std::to_string(power);
+}
+
+Stamp node_stamp() {
+  const Moment moment = node::Node::now();
+  return {moment.utc, !moment.synchronised()};
 }
 
 std::int64_t seconds_since(Instant since) {
@@ -182,6 +194,8 @@ class Sampler::Runner final : public InputSink {
         input_(std::move(input.input)),
         gate_(gate),
         books_(std::move(books)),
+        repeats_(node_stamp(),
+                 type_ == "http_poller" || (input.interval > Duration() && !reads_file())),
         first_within_(std::max(kFirstReadingWithin, sleep_max_)) {
     if (auto streams = books_->delivered.find(contents_)) {
       delivered_ = true;
@@ -212,9 +226,14 @@ class Sampler::Runner final : public InputSink {
   // Returns the input's streams while it sleeps, and none otherwise.
   DeliveredInputs::Streams sleeping_streams();
 
-  Stamp now() override;
+  Stamp now() override { return node_stamp(); }
   Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override;
-  Result<void> append_new(const StreamSchema& schema, Rows rows) override;
+  Result<void> append_new(const StreamSchema& schema, Rows rows) override {
+    return append_once(schema, std::move(rows), /*compares_all=*/true);
+  }
+  Result<void> append_dated(const StreamSchema& schema, Rows rows) override {
+    return append_once(schema, std::move(rows), /*compares_all=*/false);
+  }
   Result<SourcePosition> position(const std::string& source) override;
   Result<Home> home() override;
   void discarded(const Discard& discard) override;
@@ -228,6 +247,14 @@ class Sampler::Runner final : public InputSink {
 
  private:
   void run();
+  Result<void> append_once(const StreamSchema& schema, Rows rows, bool compares_all);
+  // Appends the rows that the log lacks, and counts the others in `copies`. `exempt` is empty, or
+  // as in Repeats::Plan.
+  Result<void> append_compared(const StreamSchema& schema, const Rows& rows,
+                               const std::vector<std::uint32_t>& exempt, std::size_t& copies);
+  // Waits until a peer has the readings that it stored before a restore, if a neighbour is in
+  // reach.
+  void await_former_readings();
   // Calls `append` on this thread to write to the database, unless the agent has stopped.
   Result<void> store(const StreamSchema& schema, const Rows& rows, const DatabaseGate::Use& append);
   // Shows readings to the rules and to the other observers.
@@ -290,6 +317,10 @@ class Sampler::Runner final : public InputSink {
   // Do not use the database after the agent has abandoned this input as hanging (cut_off_).
   DatabaseGate& gate_;
   const std::shared_ptr<Books> books_;
+  // These three members are only for the thread that appends.
+  Forecasts forecasts_;
+  Repeats repeats_;
+  bool has_awaited_ = false;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
   RateLimit lasting_warnings_{kLastingWarnEvery, kPlacesMax};
   const Instant started_at_ = steady_now();
@@ -336,11 +367,6 @@ class Sampler::Runner final : public InputSink {
   bool cut_off_ = false;
 };
 
-Stamp Sampler::Runner::now() {
-  const Moment moment = node::Node::now();
-  return {moment.utc, !moment.synchronised()};
-}
-
 Result<void> Sampler::Runner::note_backlog(LogDatabase& database, node::Node& node,
                                            const StreamSchema& schema, const Rows& rows,
                                            bool provisional) {
@@ -348,7 +374,8 @@ Result<void> Sampler::Runner::note_backlog(LogDatabase& database, node::Node& no
   TimeSpan times;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     // Points replace their copies.
-    if (tag_value(tags_of(schema.fields, rows, row), kDatabaseTag).empty())
+    if (!is_forecast(schema, rows, row) &&
+        tag_value(tags_of(schema.fields, rows, row), kDatabaseTag).empty())
       times.extend({rows.time(row), rows.time(row)});
   }
   if (times.empty()) return {};
@@ -371,17 +398,34 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
   return dropped;
 }
 
-Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
-  std::optional<Error> left_out;
+Result<void> Sampler::Runner::append_once(const StreamSchema& schema, Rows rows,
+                                          bool compares_all) {
+  const std::optional<StreamSchema> marked = forecasts_.mark(schema, rows, now());
+  const StreamSchema& stored = marked ? *marked : schema;
+  const Repeats::Plan plan = repeats_.plan(stored, rows, compares_all);
+  if (!plan.compares) return append(stored, std::move(rows), false);
   std::size_t copies = 0;
+  const Result<void> result = append_compared(stored, rows, plan.exempt, copies);
+  if (result.ok() && copies == 0) repeats_.found_no_copies();
+  return result;
+}
+
+Result<void> Sampler::Runner::append_compared(const StreamSchema& schema, const Rows& rows,
+                                              const std::vector<std::uint32_t>& exempt,
+                                              std::size_t& copies) {
+  std::optional<Error> left_out;
   Result<void> dropped;
   const auto write = [&](LogDatabase& database, node::Node& node) -> Result<void> {
     observe(schema, rows, false);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, false));
+    // The comparison sees only flushed readings. A slow disk must not cost a sensor its only copy.
+    if (!exempt.empty()) (void)database.flush(kStoredWithin);
     const auto append_kept = [&](const StreamSchema& fitting, Rows kept) -> Result<void> {
       const std::size_t offered = kept.size();
-      DUNLIN_ASSIGN(const std::size_t fresh,
-                    database.append_new(fitting, std::move(kept), stop_.get_token()));
+      DUNLIN_ASSIGN(
+          const std::size_t fresh,
+          database.append_new(fitting, std::move(kept), stop_.get_token(),
+                              offered == rows.size() ? exempt : std::vector<std::uint32_t>()));
       copies = offered - fresh;
       return {};
     };
@@ -461,9 +505,30 @@ void Sampler::Runner::note_delivery(const std::string& stream) {
   if ((is_first || is_new) && !contents_.empty()) books_->delivered.note(contents_, streams_);
 }
 
+// A peer cannot tell a restore from a reboot. Its neighbours may have rows of the file that it has
+// lost, and append_new() recognises these only once they are back.
+void Sampler::Runner::await_former_readings() {
+  const Instant began = steady_now();
+  bool waits = true;
+  const auto look = [&](LogDatabase&, node::Node& node) -> Result<void> {
+    const std::optional<group::State> group = node.brief_report().group;
+    waits = group && group->port != 0 && node.peers_up_to_date() == 0;
+    if (!waits) return {};
+    const Duration limit = group->links > 0                 ? kCaughtUpWithin
+                           : node.report().nodes.size() > 1 ? kLinkWithin
+                                                            : kFirstLinkWithin;
+    waits = steady_now() < began + limit;
+    return {};
+  };
+  while (gate_.use(stop_.get_token(), look).ok() && waits &&
+         wait_for(stop_.get_token(), std::chrono::milliseconds(100))) {
+  }
+}
+
 // Returns the saved read position of a source, such as a file. Flushes the database first, so that
 // the position covers all readings that the input has already appended.
 Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
+  if (reads_file() && !std::exchange(has_awaited_, true)) await_former_readings();
   SourcePosition reached;
   const auto read = [&](LogDatabase& database, node::Node&) -> Result<void> {
     DUNLIN_TRY(database.flush(kStoredWithin));

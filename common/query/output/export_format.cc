@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "common/base/check.h"
 #include "common/base/text/text.h"
@@ -36,9 +37,11 @@ std::string line_value(const SqlValue& value, FieldType type) {
   return type == FieldType::int64 ? text + "i" : text;
 }
 
+constexpr int kGzipWindow = 15 + 16;
+constexpr std::size_t kMemberTextMax = 64 << 20;
+
 std::string gzip_member(std::string_view text) {
   z_stream stream{};
-  constexpr int kGzipWindow = 15 + 16;
   DUNLIN_CHECK(deflateInit2(&stream, Z_DEFAULT_COMPRESSION, Z_DEFLATED, kGzipWindow, 8,
                             Z_DEFAULT_STRATEGY) == Z_OK);
   std::string out(deflateBound(&stream, text.size()), '\0');
@@ -58,6 +61,37 @@ std::string zstd_frame(std::string_view text) {
       ZSTD_compress(out.data(), out.size(), text.data(), text.size(), ZSTD_CLEVEL_DEFAULT);
   DUNLIN_CHECK(!ZSTD_isError(size));
   out.resize(size);
+  return out;
+}
+
+std::optional<std::string> take_gzip_member(std::string_view& bytes) {
+  z_stream stream{};
+  DUNLIN_CHECK(inflateInit2(&stream, kGzipWindow) == Z_OK);
+  stream.next_in = as_bytes(bytes).data();
+  stream.avail_in = static_cast<uInt>(bytes.size());
+  std::string out;
+  int state = Z_OK;
+  while (state == Z_OK && out.size() < kMemberTextMax) {
+    constexpr uInt kStep = 64 * 1024;
+    out.resize(stream.total_out + kStep);
+    stream.next_out = reinterpret_cast<Bytef*>(out.data()) + stream.total_out;
+    stream.avail_out = kStep;
+    state = inflate(&stream, Z_NO_FLUSH);
+  }
+  out.resize(stream.total_out);
+  bytes.remove_prefix(stream.total_in);
+  inflateEnd(&stream);
+  return state == Z_STREAM_END ? std::optional(std::move(out)) : std::nullopt;
+}
+
+std::optional<std::string> take_zstd_frame(std::string_view& bytes) {
+  const std::size_t packed = ZSTD_findFrameCompressedSize(bytes.data(), bytes.size());
+  const unsigned long long size = ZSTD_getFrameContentSize(bytes.data(), bytes.size());
+  if (ZSTD_isError(packed) || size > kMemberTextMax) return std::nullopt;
+  std::string out(static_cast<std::size_t>(size), '\0');
+  if (ZSTD_isError(ZSTD_decompress(out.data(), out.size(), bytes.data(), packed)))
+    return std::nullopt;
+  bytes.remove_prefix(packed);
   return out;
 }
 
@@ -185,7 +219,7 @@ std::string ExportFormat::line_protocol(const Reading& reading) const {
   std::string values;
   std::int64_t nanos = 0;
   for (const auto& [name, value] : reading.fields) {
-    if (is_point && name == kNanosField) {
+    if (name == kNanosField && (is_point || value == SqlValue(std::int64_t{0}))) {
       if (const auto* rest = std::get_if<std::int64_t>(&value))
         nanos = std::clamp<std::int64_t>(*rest, 0, 999);
       continue;
@@ -217,6 +251,12 @@ std::string ExportFormat::line_protocol(const Reading& reading) const {
 std::string compressed(std::string_view text, const std::string& method) {
   if (method == "gzip") return gzip_member(text);
   return method == "zstd" ? zstd_frame(text) : std::string(text);
+}
+
+std::optional<std::string> take_decompressed(std::string_view& bytes, const std::string& method) {
+  if (method == "gzip") return take_gzip_member(bytes);
+  if (method == "zstd") return take_zstd_frame(bytes);
+  return std::string(std::exchange(bytes, {}));
 }
 
 }  // namespace dunlin::query

@@ -66,5 +66,8 @@ std::string quoted_line_text(std::string_view text);
 // Compresses a text with "gzip", "zstd" or "none". Several results, one after the other, are again
 // a valid file.
 std::string compressed(std::string_view text, const std::string& method);
+// Removes the first result of compressed() from `bytes`, and returns its text. With "none", that is
+// all of them. Returns nothing for damaged bytes, and for over 64 MiB of compressed text.
+std::optional<std::string> take_decompressed(std::string_view& bytes, const std::string& method);
 
 }  // namespace dunlin::query

@@ -23,7 +23,8 @@ void place_point_fields(const StreamSchema& schema, Catalog::Shape& shape) {
     if (field.name == kDatabaseTag && field.type == FieldType::tag) shape.database_tag = place;
     if (field.name == kNanosField && field.type == FieldType::int64) shape.nanos_field = place;
   }
-  if (!shape.has_points()) shape.nanos_field = -1;
+  // Without a database, `_ns` alone marks the points. Read as a tag, it is always empty.
+  if (!shape.has_points()) shape.database_tag = shape.nanos_field;
 }
 
 bool suggests_kind(const Field& field) {

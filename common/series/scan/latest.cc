@@ -225,8 +225,11 @@ Result<void> LatestValues::complete(std::span<Series* const> series) {
   }
   DUNLIN_TRY(values_.search_chunks(series));
   // The last write of a point wins without merging, unless it is a word, which counts as missing.
+  const auto marks_points = [](const Catalog::Column& column) {
+    return column.name == kDatabaseTag || column.name == kNanosField;
+  };
   if (!merges_ && std::ranges::any_of(series, &Series::with_words) &&
-      std::ranges::count(set_.fields().stream->columns, kDatabaseTag, &Catalog::Column::name) > 0) {
+      std::ranges::any_of(set_.fields().stream->columns, marks_points)) {
     merges_ = true;
     set_.merge_points();
     for (const Series& each : set_.series()) values_.forget(each);

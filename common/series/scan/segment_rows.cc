@@ -26,8 +26,10 @@ std::vector<bool> needed_fields(const WantedFields& wanted, const SegmentRows::C
     if (field < needed.size()) needed[field] = true;
   }
   for (std::size_t i = 0; i < std::min(needed.size(), of.shape->fields.size()); ++i) {
+    const bool with_tags = wanted.tags || wanted.corrected || wanted.rows;
     if (of.shape->fields[i].type == FieldType::tag)
-      needed[i] = !wanted.no_tags && (needed[i] || wanted.tags || wanted.corrected || wanted.rows);
+      needed[i] = !wanted.no_tags && (needed[i] || with_tags);
+    if (with_tags && static_cast<int>(i) == of.shape->nanos_field) needed[i] = true;  // is_point()
     if (wanted.corrected && i < of.shape->corrected.size() && of.shape->corrected[i])
       needed[i] = true;
   }

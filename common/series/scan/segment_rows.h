@@ -111,7 +111,10 @@ class SegmentRows {
     std::vector<std::uint64_t> series_hashes(std::string_view stream, bool written) const;
     bool is_point(std::size_t row) const {
       const auto tag = static_cast<std::size_t>(shape->database_tag);
-      return tag < fields.size() && !fields[tag].tag_value(row).empty();
+      if (tag < fields.size() && !fields[tag].tag_value(row).empty()) return true;
+      const auto mark = static_cast<std::size_t>(shape->nanos_field);
+      return mark < fields.size() && fields[mark].tag(row) == CellTag::integer &&
+             fields[mark].integer(row) == 0;
     }
     Value value(std::size_t field, std::size_t row) const;
     // Returns the nanoseconds of a point (log/points.h); 0 if their field is not decoded.

@@ -77,7 +77,7 @@ class ReadingsBlock {
       places[i]->end = native.rows + part.end - part.begin;
     }
     add_tag_list(block);
-    for (std::size_t at = part.begin; at < part.end && block.databases != nullptr; ++at) {
+    for (std::size_t at = part.begin; at < part.end && block.has_points(); ++at) {
       if (!block.is_point(at)) continue;
       column(logged_place_, false)
           .at(native.rows + at - part.begin)

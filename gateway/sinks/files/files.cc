@@ -19,6 +19,7 @@
 #include "common/query/output/export_format.h"
 #include "common/series/rollups/totals.h"
 #include "common/series/warnings/long_integers.h"
+#include "gateway/sinks/files/written_points.h"
 #include "gateway/sinks/journal.h"
 #include "gateway/sinks/output.h"
 
@@ -160,7 +161,8 @@ class Files final : public Output {
       : options_(std::move(options)),
         user_(user),
         folder_((options_.folder.empty() ? user.folder + "/files" : options_.folder) + "/"),
-        own_(folder_ + ".dunlin/") {
+        own_(folder_ + ".dunlin/"),
+        written_(options_.format, options_.compression) {
     close_sink_files(folder_);
   }
 
@@ -203,8 +205,9 @@ class Files final : public Output {
   }
 
   Result<Refused> write(const Batch& batch) override {
-    std::vector<Addition> additions;
-    for (const auto& [stream, blocks] : batch.streams) format(batch, stream, additions);
+    std::map<std::string, std::vector<Addition>> by_stream;
+    for (const auto& [stream, blocks] : batch.streams)
+      by_stream[stream] = format(batch, stream, {});
     DUNLIN_ASSIGN(const FileDescriptor locked, lock());
     DUNLIN_ASSIGN(Journal journal, recover());
     for (const auto& [log, entries] : batch.entries) {
@@ -212,6 +215,12 @@ class Files final : public Output {
       for (const Interval& range : entries.intervals()) {
         if (held.intersects(range)) return {Errc::exists, "another gateway wrote these readings"};
       }
+    }
+    std::vector<Addition> additions;
+    for (auto& [stream, added] : by_stream) {
+      const std::set<std::size_t> repeats = find_repeats(stream, added);
+      if (!repeats.empty()) added = format(batch, stream, repeats);
+      std::ranges::move(added, std::back_inserter(additions));
     }
     journal.add(0, batch.entries);
     journal.mark += 1;
@@ -264,6 +273,8 @@ class Files final : public Output {
     std::string name;
     std::string header, bytes;  // the header line and the readings, both compressed
     std::string text = {};      // readings that are not compressed yet
+    std::vector<PointLine> points = {};
+    std::uint64_t offset = 0;  // where `bytes` go in the chosen file
   };
 
   std::string table_path(const std::string& name) const {
@@ -326,8 +337,35 @@ class Files final : public Output {
         .first->second;
   }
 
-  void format(const Batch& batch, const std::string& stream, std::vector<Addition>& additions) {
+  // Returns the names of a stream's tags, which a header of CSV does not tell from its fields.
+  const std::set<std::string>& tags_of_stream(const std::string& stream) {
+    const auto [tags, is_new] = tags_.try_emplace(stream);
+    for (const Field& field : is_new ? declared_fields(*catalog_, stream) : std::vector<Field>()) {
+      if (field.type == FieldType::tag) tags->second.insert(field.name);
+    }
+    return tags->second;
+  }
+
+  // Returns the numbers of the points that change nothing in the files of their day.
+  std::set<std::size_t> find_repeats(const std::string& stream,
+                                     const std::vector<Addition>& additions) {
+    std::set<std::size_t> repeats;
+    for (const Addition& addition : additions) {
+      if (addition.points.empty()) continue;
+      std::vector<std::string> paths;
+      for (int part = 1; ::access((folder_ + part_name(addition, part)).c_str(), F_OK) == 0; ++part)
+        paths.push_back(folder_ + part_name(addition, part));
+      repeats.merge(written_.repeats(paths, tags_of_stream(stream), addition.points));
+    }
+    return repeats;
+  }
+
+  // Formats the readings of a stream. They are numbered from 0, and those in `skipped` are left
+  // out.
+  std::vector<Addition> format(const Batch& batch, const std::string& stream,
+                               const std::set<std::size_t>& skipped) {
     if (catalog_ != batch.catalog) {
+      tags_.clear();
       formats_.clear();
       own_formats_.clear();
     }
@@ -339,12 +377,16 @@ class Files final : public Output {
     using Days = std::map<std::string, Addition>;
     std::map<std::string, Days> by_header;
     std::map<const query::ExportFormat*, Days*> by_style;
+    std::map<const query::ExportFormat*, LineReader> readers;
     const UtcMicros now = utc_now();
+    std::size_t next_number = 0;
     for (const Block& block : batch.streams.at(stream)) {
       const query::ExportFormat& style = format_of(stream, block);
       Days*& days = by_style[&style];
       if (days == nullptr) days = &by_header[style.header()];
       for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
+        const std::size_t number = next_number++;
+        if (skipped.contains(number)) continue;
         const std::optional<UtcMicros> time = block.part.time(at);
         series::Reading reading{time ? series::Value(*time) : series::Value(), stream,
                                 block.log->node, block.log->name};
@@ -357,10 +399,19 @@ class Files final : public Output {
             reading.fields.emplace_back(block.fields()[i].name, std::move(value));
         }
         Addition& day = (*days)[day_name(time, now)];
-        day.text += style.line(reading);
+        const std::string line = style.line(reading);
+        if (time && !line.empty() && block.is_point(at)) {
+          if (!readers.contains(&style))
+            readers.try_emplace(&style, style.header(), tags_of_stream(stream));
+          std::string_view rest = line;
+          day.points.push_back(readers.at(&style).take(rest));
+          day.points.back().number = number;
+        }
+        day.text += line;
         if (day.text.size() >= kMemberBytes) compress(day);
       }
     }
+    std::vector<Addition> additions;
     for (auto& [header, days] : by_header) {
       for (auto& [name, day] : days) {
         compress(day);
@@ -369,14 +420,19 @@ class Files final : public Output {
         if (!day.bytes.empty()) additions.push_back(std::move(day));
       }
     }
+    return additions;
+  }
+
+  std::string part_name(const Addition& addition, int part) const {
+    return addition.name + (part == 1 ? "" : "_" + std::to_string(part)) +
+           options_.ending(options_.format);
   }
 
   // Chooses the file for an addition: the day's first file that is new or has the same header.
   // Skips the files in `taken`, which other additions use. Returns the file's present size.
   Result<std::uintmax_t> choose_file(Addition& addition, std::set<std::string>& taken) const {
     for (int part = 1;; ++part) {
-      const std::string name = addition.name + (part == 1 ? "" : "_" + std::to_string(part)) +
-                               options_.ending(options_.format);
+      const std::string name = part_name(addition, part);
       if (taken.contains(name)) continue;
       std::error_code failed;
       const std::uintmax_t size = std::filesystem::file_size(folder_ + name, failed);
@@ -395,11 +451,12 @@ class Files final : public Output {
     }
   }
 
-  Result<void> commit(std::vector<Addition>& additions, const Journal& journal) const {
+  Result<void> commit(std::vector<Addition>& additions, const Journal& journal) {
     std::string pending = std::to_string(journal.mark) + "\n";
     std::set<std::string> taken;
     for (Addition& addition : additions) {
       DUNLIN_ASSIGN(const std::uintmax_t size, choose_file(addition, taken));
+      addition.offset = size;
       pending += std::to_string(size) + " " + addition.name + "\n";
     }
     if (!additions.empty()) DUNLIN_TRY(replace_in_sink(own_ + "pending", pending));
@@ -409,14 +466,18 @@ class Files final : public Output {
     }
     DUNLIN_TRY(replace_in_sink(own_ + "cursors", journal.text()));
     ::unlink((own_ + "pending").c_str());  // if this fails, recover() removes the file
+    for (const Addition& each : additions)
+      written_.appended(folder_ + each.name, {each.offset, each.bytes.size()}, each.points);
     return {};
   }
 
   const FilesOptions options_;
   const OutputUser user_;
   const std::string folder_, own_;  // both end with a slash
+  WrittenPoints written_;
   UtcMicros last_heartbeat_ = 0;
   std::shared_ptr<const series::Catalog> catalog_;  // the catalog from which the formats were made
+  std::map<std::string, std::set<std::string>> tags_;
   std::map<std::string, query::ExportFormat> formats_;
   std::map<const series::Catalog::Shape*, query::ExportFormat> own_formats_;
 };
@@ -433,7 +494,7 @@ OutputConfig read_files(config::Table& table, Duration timeout) {
           // Each write is compressed on its own, so fewer writes give smaller files.
           .gather = table.duration("interval", std::chrono::seconds(10)),
           .takes_tables = true,
-          .keeps = OutputConfig::Keeps::each_write};
+          .keeps = OutputConfig::Keeps::any_write};
 }
 
 }  // namespace dunlin::gateway

@@ -176,7 +176,7 @@ TableNeeds needs_of(const std::vector<Block>& blocks) {
         needs.tags = needs.tags || field.type == FieldType::tag;
       }
     }
-    needs.points = needs.points || block.databases != nullptr;
+    needs.points = needs.points || block.has_points();
     for (std::size_t i = 0; i < kinds.size(); ++i)
       note_kinds(*kinds[i], source_at(block, i), block.part);
     for (std::size_t at = block.part.begin; at < block.part.end; ++at) {

@@ -154,7 +154,7 @@ TEST_F(PointsInSink, TheStatusNamesOutputsThatKeepAReplacedValue) {
   };
   EXPECT_EQ(named_after("t=1.5"), "");
   EXPECT_EQ(named_after("h=2"), "") << "Telegraf writes some points in parts";
-  EXPECT_EQ(named_after("t=1.5"), "store ");
+  EXPECT_EQ(named_after("t=1.5"), "");
   EXPECT_EQ(named_after("t=3"), "store samples ");
   restart_gateway([&](Member::Options& options) {
     options.more += "[[sink]]\nname = 'later'\n" + files("later");

@@ -143,7 +143,8 @@ bool Fetcher::awaits_tables_from(const NodeId& peer) {
   const FetchState* const source = state_of(peer);
   return source != nullptr && std::ranges::any_of(source->offers, [&](const auto& offer) {
            const LogRecord* const log = c_.table.find(offer.first);
-           return (holds_tables(offer.first.track) || offer.first.track == kControlTrack) &&
+           return (holds_tables(offer.first.track) || offer.first.track == kControlTrack ||
+                   offer.first.node == c_.self()) &&
                   (!wanted_of_offer(offer.first, offer.second).empty() ||
                    (log != nullptr && !log->writing().empty()));
          });

@@ -3,13 +3,11 @@
 #include <algorithm>
 #include <cctype>
 #include <fstream>
-#include <map>
 
 #include "common/base/config/definition.h"
 #include "common/base/text/text.h"
 #include "common/http/poller_mark.h"
 #include "common/inputs/cleaning/field_map.h"
-#include "common/inputs/cleaning/reading_filter.h"
 #include "common/inputs/drivers/http_poller/http_get.h"
 #include "common/inputs/intake.h"
 #include "common/inputs/schedule.h"
@@ -86,9 +84,6 @@ class HttpPoller final : public Input {
   }
 
  private:
-  // The hashes of the values of readings that are dated ahead, by those of their series and time.
-  using Forecasts = std::map<std::size_t, std::size_t>;
-
   Result<HttpLogin> read_login() const {
     HttpLogin login = options_.login;
     if (options_.password_file.empty()) return login;
@@ -134,40 +129,11 @@ class HttpPoller final : public Input {
 
   Result<void> take(std::string_view body, SelfDefiningStreams& streams, InputSink& sink) {
     Intake intake(options_.format, options_.url.host, streams, sink);
-    const Stamp now = sink.now();
-    // A response with timestamps may repeat readings of earlier responses. But a forecast that has
-    // changed is news, even if an earlier revision had the same values.
-    std::optional<Result<SourcePosition>> flushed;
-    bool repeated = false;
-    streams.set_repeated(false);
-    Forecasts forecasts;
-    intake.amend_with([&](const Reading& reading) {
-      if (!streams.has_own_time(reading, now)) return;
-      if (!flushed)
-        flushed = sink.position(options_.format.stream);  // append_new() needs this call
-      const bool may_repeat = *reading.time_us <= now.time_us || !is_revised(reading, forecasts);
-      if (std::exchange(repeated, may_repeat) != may_repeat) (void)streams.flush(sink);
-      streams.set_repeated(may_repeat);
-    });
-    DUNLIN_TRY(intake.take_message(body, now));
-    if (flushed && !flushed->ok()) return flushed->error();
-    if (intake.parsed().ok()) forecasts_ = std::move(forecasts);
+    DUNLIN_TRY(intake.take_message(body, sink.now()));
     return streams.flush(sink);
   }
 
-  // Adds a reading to `forecasts`, and returns whether the last response had other values for it.
-  bool is_revised(const Reading& reading, Forecasts& forecasts) const {
-    std::string place = reading.stream + '\0' + std::to_string(*reading.time_us), values;
-    for (const NamedValue& each : reading.values)
-      (each.is_tag() ? place : values) += '\0' + each.field.name + '\0' + spelling_of(each);
-    const std::hash<std::string> hash;
-    const auto [noted, is_first] = forecasts.emplace(hash(place), hash(values));
-    const auto before = forecasts_.find(noted->first);
-    return is_first && before != forecasts_.end() && before->second != noted->second;
-  }
-
   const Options options_;
-  Forecasts forecasts_;      // of the last response
   bool uses_basic_ = false;  // the server has accepted a Basic login in this run
 };
 

@@ -1,0 +1,97 @@
+#include "common/inputs/sampling/forecasts.h"
+
+#include "common/base/time/dated_ahead.h"
+#include "common/core/log/points.h"
+#include "common/inputs/sampling/row_hashes.h"
+
+namespace dunlin::inputs {
+
+namespace {
+
+constexpr std::size_t kForecastSeriesMax = 4096;
+
+// Returns whether a time shows by itself that it is of a forecast. No time zone is that far ahead,
+// and a sensor with a wrong date seldom hits a quarter of an hour.
+bool is_planned_time(UtcMicros time, const ingest::Stamp& now) {
+  constexpr Duration kQuarter = std::chrono::minutes(15);
+  return !now.provisional && time % kQuarter.count() == 0 &&
+         time > now.time_us + kInexactClockMax.count() &&
+         !seems_misdated({time, time}, now.time_us);
+}
+
+// The rows of one series in a batch.
+struct SeriesRows {
+  TimeSpan times;
+  bool has_events = false;  // two of them have the same time and fields, and neither is a revision
+  bool is_forecast = false;
+};
+
+std::unordered_map<std::uint64_t, SeriesRows> rows_by_series(const RowHashes& hashes,
+                                                             const Rows& rows,
+                                                             const ingest::Stamp& now) {
+  std::unordered_map<std::uint64_t, SeriesRows> all;
+  std::unordered_map<std::uint64_t, UtcMicros> last_times;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    const UtcMicros time = rows.time(row);
+    SeriesRows& series = all[hashes.series(row)];
+    series.times.extend({time, time});
+    const auto [last, is_first] = last_times.try_emplace(hashes.series_and_fields(row), time);
+    if (!is_first && std::exchange(last->second, time) == time && !is_planned_time(time, now))
+      series.has_events = true;
+  }
+  return all;
+}
+
+}  // namespace
+
+std::optional<StreamSchema> Forecasts::mark(const StreamSchema& schema, Rows& rows,
+                                            const ingest::Stamp& now) {
+  if (rows.empty() || !now.utc()) return std::nullopt;
+  const UtcMicros ahead = now.time_us + kInexactClockMax.count();
+  if (now.time_us > last_end_ + kUtcDay && !ends_.empty()) ends_.clear();
+  const auto is_reserved = [](const Field& field) {
+    return field.name == kDatabaseTag || field.name == kNanosField;
+  };
+  if ((ends_.empty() && std::ranges::max(rows.times()) <= ahead) ||
+      std::ranges::any_of(schema.fields, is_reserved))
+    return std::nullopt;
+
+  const RowHashes hashes(schema, rows);
+  auto by_series = rows_by_series(hashes, rows, now);
+  bool found = false;
+  for (auto& [hash, series] : by_series) {
+    const UtcMicros end = series.times.last;
+    const auto known = ends_.find(hash);
+    const bool revises =
+        known != ends_.end() && (end == known->second || (end > ahead && end < known->second));
+    series.is_forecast = !series.has_events && (revises || is_planned_time(end, now) ||
+                                                (end > ahead && may_be_forecast(series.times)));
+    if (!series.is_forecast) continue;
+    found = true;
+    if (revises) continue;
+    if (ends_.size() >= kForecastSeriesMax) ends_.clear();
+    ends_[hash] = end;
+    last_end_ = std::max(last_end_, end);
+  }
+  if (!found) return std::nullopt;
+
+  Rows marked(rows.fields() + 1);
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    marked.begin_row(rows.time(row));
+    for (std::size_t i = 0; i < rows.fields(); ++i) marked.add_cell(rows, rows.cell(row, i));
+    by_series[hashes.series(row)].is_forecast ? marked.add_integer(0) : marked.add_missing();
+    if (!rows.source().empty()) marked.reached(rows.source(), rows.reached(row));
+  }
+  rows = std::move(marked);
+  StreamSchema wider = schema;
+  wider.fields.push_back({std::string(kNanosField), FieldType::int64});
+  return wider;
+}
+
+bool is_forecast(const StreamSchema& schema, const Rows& rows, std::size_t row) {
+  return !schema.fields.empty() && schema.fields.back().name == kNanosField &&
+         rows.cell(row, rows.fields() - 1).kind == Cell::Kind::integer &&
+         rows.cell(row, rows.fields() - 1).integer == 0;
+}
+
+}  // namespace dunlin::inputs
