@@ -1,6 +1,6 @@
 dunlin_library(series CORE
   SOURCES
-    batch.cc catalog.cc cursor.cc datum.cc device_labels.cc metadata.cc time_functions.cc
+    batch.cc catalog.cc cursor.cc datum.cc device_labels.cc metadata.cc rhythm.cc time_functions.cc
     catalog/boot_list.cc catalog/column_layout.cc catalog/corrected_shape.cc
     catalog/definition_quota.cc catalog/definition_reader.cc catalog/filter.cc
     catalog/kind_ranking.cc catalog/live_catalogs.cc catalog/load.cc catalog/log_index.cc

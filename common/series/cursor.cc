@@ -252,7 +252,8 @@ Result<void> SeriesCursor::start_by_series() {
                   Merger::Options{.by_series = true,
                                   .accepts = hints_.hourly ? hints_.accepts : AcceptRollup(),
                                   .bytes_max = hints_.bytes_max > 0 ? hints_.bytes_max : bytes});
-  before_.emplace(set_, TimeSpan{reach.first, range.first - 1}, true, hints_.before.count);
+  before_.emplace(set_, TimeSpan{reach.first, range.first - 1}, true, hints_.before.count,
+                  hints_.rhythms);
   after_.emplace(set_, TimeSpan{range.last + 1, reach.last}, false, hints_.after.count);
   DUNLIN_TRY(merger_->start());
   if (!hints_.silent_series) set_.close();

@@ -43,6 +43,7 @@ class SeriesCursor {
     AcceptRollup accepts = {};
     bool hourly = true;   // false spares the rollups of chunks, which cover an hour of UTC
     JoinUntil join = {};  // set it in the order `by_series` if ends and resets are all that counts
+    bool counts_words = false;  // in that order, rollups of words need only times and a count
 
     // Also deliver the rollups of deleted readings, whether or not `accepts` agrees. These are the
     // hours that count in the range (expired_time.h), so some may end after it. They may overlap
@@ -56,6 +57,7 @@ class SeriesCursor {
 
     // In the order `by_series`, the values next to the range come as rollups of one value.
     Neighbours before = {}, after = {};
+    bool rhythms = false;        // see rhythm_before()
     bool silent_series = false;  // also find the series that have only values before the range
 
     bool joined = false;    // in the orders `any` and `latest`, treat a group as one series
@@ -85,6 +87,11 @@ class SeriesCursor {
   // Returns the next batch, or null if the group is complete. It is valid until the next call.
   Result<const Batch*> next();
   const Series& series(std::uint32_t id) { return set_.series()[id]; }
+  // With Hints::rhythms, returns the rhythm of a field's values before the range. Call it for the
+  // first batch of the series.
+  Rhythm rhythm_before(std::uint32_t series, std::size_t field) const {
+    return before_->rhythm(series, field);
+  }
   // These functions pass the batches of the current group, or of all groups, to Hints::early.
   Result<void> read_group();
   Result<void> read_all();

@@ -441,6 +441,8 @@ Result<void> Compactor::tick(Instant now, UtcMicros utc, const std::stop_token& 
     DUNLIN_TRY(compact(job, Haste::due));
     DUNLIN_TRY(expire(job, false));
     DUNLIN_TRY(job.commit());
+    // This only makes queries faster, so a failure waits for the next start.
+    if (renews_hours_) renews_hours_ = renew_cached_hours(job).value_or(false);
     return find_repeats(job);
   };
   DUNLIN_TRY(with_job(utc, work));

@@ -95,7 +95,7 @@ class Compactor {
     std::string found;  // see series::find_copies()
   };
   std::map<LogId, CopyCheck> copies_;  // for the devices with several epochs
-  bool behind_ = false, freed_ = true, over_bound_ = false;
+  bool behind_ = false, freed_ = true, over_bound_ = false, renews_hours_ = true;
 };
 
 }  // namespace dunlin::gateway::history

@@ -117,6 +117,9 @@ Result<void> place_untimed(Job& job);
 
 // Marks the series as dirty that were resolved under other corrections or revocations.
 Result<void> find_outdated(Job& job);
+// Release 0.5.0 cached only the totals of most hours. Caches those of a few more series anew, once
+// in the life of a file. Returns whether some are left.
+Result<bool> renew_cached_hours(Job& job);
 // Merges the short chunks of all dirty series, resolves their chunks and finds their newest values.
 // It merges the chunks of the `quiet` nodes without waiting for more of them.
 Result<void> settle(Job& job, const std::set<NodeId>& quiet = {});

@@ -2,8 +2,9 @@
 #include <numeric>
 
 #include "common/series/scan/newest.h"
+#include "common/storage/meta.h"
 #include "gateway/history/job.h"
-#include "gateway/retention/rollup_builder.h"
+#include "gateway/retention/cached_hours.h"
 
 namespace dunlin::gateway::history {
 
@@ -401,6 +402,37 @@ Result<void> find_outdated(Job& job) {
     }
     DUNLIN_TRY(job.commit_if_large());
   }
+}
+
+Result<bool> renew_cached_hours(Job& job) {
+  static constexpr char kKey[] = "hours_renewed";
+  constexpr std::int64_t kSeriesMax = 500, kChunksMax = 2000, kAll = INT64_MAX;
+  DUNLIN_ASSIGN(const std::uint64_t stored, storage::read_meta_number(job.db, kKey));
+  auto done = static_cast<std::int64_t>(stored);
+  if (done == kAll) return false;
+  DUNLIN_ASSIGN(const std::vector<SeriesInfo> some,
+                job.history.select<SeriesInfo>(
+                    "SELECT record FROM history_series WHERE id > ?1 ORDER BY id LIMIT ?2", done,
+                    kSeriesMax));
+  if (some.empty()) done = kAll;
+  std::int64_t chunks_seen = 0;
+  for (const SeriesInfo& series : some) {
+    if (chunks_seen > kChunksMax) break;
+    // The scrub deals with a damaged index.
+    const auto chunks = job.history.chunks(series).value_or(std::vector<ChunkInfo>());
+    TimeSpan cached;
+    for (const ChunkInfo& chunk : chunks) {
+      if (chunk.has_hours && chunk.has_readings()) cached.extend(chunk.times);
+    }
+    if (!cached.empty())
+      job.write([id = series.id, cached](History& to) { return to.invalidate(id, cached); });
+    chunks_seen += std::ssize(chunks);
+    done = series.id;
+  }
+  job.write(
+      [done](History& to) { return storage::write_meta(to.db(), kKey, std::to_string(done)); });
+  DUNLIN_TRY(settle(job));
+  return done != kAll;
 }
 
 Result<void> settle(Job& job, const std::set<NodeId>& quiet) {

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "common/series/rhythm.h"
 #include "common/series/rollups/counter.h"
 
 namespace dunlin::gateway {
@@ -243,6 +244,32 @@ std::vector<bool> find_changes(std::span<const series::Rollup> rollups) {
   return changes;
 }
 
+// What the rules for holding see of a value or a rollup.
+struct HeldEnds {
+  TimeSpan times;
+  series::Datum last;
+  std::optional<std::int64_t> pause = {};  // the longest one of several values
+};
+
+// Returns for each item whether it must begin a run, so that a query can tell when a value stops
+// holding. That is the item after a sudden silence, and before it a value that comes to rest.
+template <typename EndsOf>
+std::vector<bool> find_silences(std::size_t size, EndsOf ends_of) {
+  std::vector<bool> begins(size);
+  for (std::size_t i = 1; i < size; ++i) {
+    const HeldEnds item = ends_of(i - 1);
+    const std::int64_t silence = ends_of(i).times.first - item.times.last;
+    if (silence <= series::Rhythm::kSilenceMicrosMin || (i == 1 && !item.pause)) continue;
+    if (silence <= 3 * (item.pause ? *item.pause : item.times.first - ends_of(i - 2).times.last))
+      continue;
+    begins[i] = true;
+    if (!item.pause && item.last.number() != 0 &&
+        series::comes_to_rest(ends_of(i - 2).last, item.last))
+      begins[i - 1] = true;
+  }
+  return begins;
+}
+
 void join_neighbours(std::span<const series::Rollup> rollups, std::vector<series::Rollup>& out) {
   if (rollups[0].totals.numbers == 0) {
     HourOfWords hour(out);
@@ -255,61 +282,18 @@ void join_neighbours(std::span<const series::Rollup> rollups, std::vector<series
   mark_strays(ends, 2);
   const auto alone = [&ends](std::size_t i) { return ends[i].stray || ends[i].edge; };
   const std::vector<bool> changes = find_changes(rollups);
+  const std::vector<bool> silences = find_silences(rollups.size(), [&rollups](std::size_t i) {
+    const series::Rollup& each = rollups[i];
+    return HeldEnds{each.times, each.last, each.single ? std::nullopt : std::optional(each.pause)};
+  });
   for (std::size_t i = 0; i < rollups.size(); ++i) {
-    if (i > 0 && !alone(i - 1) && !alone(i) && !changes[i] &&
+    if (i > 0 && !alone(i - 1) && !alone(i) && !changes[i] && !silences[i] &&
         series::start_of_hour(rollups[i].times.first) <= out.back().times.first) {
       join_two(out.back(), rollups[i]);
     } else {
       out.push_back(rollups[i]);
     }
   }
-}
-
-// The rows [begin, end) of a chunk, which lie in one hour.
-struct RowsOfHour {
-  UtcMicros hour;
-  std::size_t begin, end;
-};
-
-std::vector<series::Rollup> totals_of(const series::FieldColumn& column, const Field& declared,
-                                      std::span<const RowsOfHour> hours) {
-  std::vector<series::Rollup> out;
-  for (const auto& [hour, begin, end] : hours) {
-    series::Totals totals;
-    totals.add(column, declared, begin, end);
-    const std::uint64_t words = std::exchange(totals.count, totals.numbers) - totals.numbers;
-    if (totals.numbers > 0) out.push_back({.times = {hour, hour}, .totals = totals});
-    if (words > 0) out.push_back({.times = {hour, hour}, .totals = {words}});
-  }
-  return out;
-}
-
-// Returns the values of a field if it is a counter, and else none.
-std::vector<TimedValue> counter_in(const series::SegmentRows& chunk, std::size_t field) {
-  const series::SegmentRows::Columns& columns = chunk.chunk();
-  const Field& declared = columns.shape->fields[field];
-  if (declared.type == FieldType::text) return {};
-  std::vector<TimedValue> values;
-  values.reserve(columns.rows);
-  std::size_t falls = 0, before = 0;
-  for (const series::SegmentRows::Part& part : chunk.parts()) {
-    for (std::size_t row = part.begin; row < part.end; ++row) {
-      const TimedValue next{*part.time(row),
-                            series::meaning_of(columns.fields[field], row, declared, false)};
-      if (next.value.is_null()) continue;
-      if (!values.empty()) {
-        const TimedValue& last = values.back();
-        falls += next.value.is_number() && next.value.number() < last.value.as_number();
-        if (8 * falls > columns.rows ||
-            (next.time == last.time && columns.nanos(row) < columns.nanos(before)))
-          return {};
-      }
-      values.push_back(next);
-      before = row;
-    }
-  }
-  if (rises_per_fall(values) < 8) values.clear();
-  return values;
 }
 
 }  // namespace
@@ -321,6 +305,9 @@ std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values, serie
   ends.reserve(values.size());
   for (const TimedValue& each : values) ends.push_back({each.value.number(), each.value.number()});
   mark_strays(ends, detail == series::Detail::moments ? 2 : 1);
+  const std::vector<bool> silences = find_silences(values.size(), [&values](std::size_t i) {
+    return HeldEnds{{values[i].time, values[i].time}, values[i].value};
+  });
   // Noise rises as often as it falls. Its rollups must stay small, so its increase becomes unknown.
   const bool noisy =
       std::ranges::count_if(ends, &CounterEnds::stray) > 8 && rises_per_fall(values) < 1.5;
@@ -336,7 +323,7 @@ std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values, serie
     const bool states = detail == series::Detail::moments &&
                         is_hour_of_states(std::span(values).subspan(begin, stop - begin));
     const auto continues = [&](std::size_t i) {
-      return values[i].owner == values[i - 1].owner &&
+      return values[i].owner == values[i - 1].owner && !silences[i] &&
              (!states || values[i].value.number() == values[i - 1].value.number());
     };
     for (std::size_t end = begin + 1; begin < stop; begin = end++) {
@@ -397,36 +384,6 @@ std::size_t rolled_up_bytes(const series::SegmentRows& chunk) {
     }
   }
   return series::encode_hours(hours).size();
-}
-
-Bytes cached_hours(const series::SegmentRows& chunk) {
-  std::vector<RowsOfHour> hours;
-  for (const series::SegmentRows::Part& part : chunk.parts()) {
-    for (std::size_t row = part.begin; row < part.end; ++row) {
-      const std::optional<UtcMicros> time = part.time(row);
-      if (!time || series::is_open_end(*time) || (!hours.empty() && *time < hours.back().hour))
-        return {};
-      if (row == part.begin || *time >= hours.back().hour + series::kHourMicros)
-        hours.push_back({series::start_of_hour(*time), row, row});
-      hours.back().end += 1;
-    }
-  }
-  Bytes out;
-  if (hours.empty()) return out;
-  const series::SegmentRows::Columns& columns = chunk.chunk();
-  for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
-    const Field& declared = columns.shape->fields[i];
-    if (declared.type == FieldType::tag || columns.fields[i].cells().only == CellTag::missing)
-      continue;
-    if (std::vector<TimedValue> counter = counter_in(chunk, i); !counter.empty()) {
-      series::append_field(out, i, roll_up_values(std::move(counter), series::Detail::order),
-                           series::Detail::order);
-    } else {
-      series::append_field(out, i, totals_of(columns.fields[i], declared, hours),
-                           series::Detail::totals);
-    }
-  }
-  return out;
 }
 
 }  // namespace dunlin::gateway

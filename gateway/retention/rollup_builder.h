@@ -23,10 +23,6 @@ std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values,
 std::vector<series::Rollup> join_rollups(std::vector<series::Rollup> rollups,
                                          std::span<const dunlin::TimeSpan> others);
 
-// Returns the hours that are cached beside the readings of a chunk, whose fields are all decoded.
-// Only counters get more than their totals.
-Bytes cached_hours(const series::SegmentRows& chunk);
-
 // Returns about how many bytes the rollups of such a chunk would take in place of its readings.
 std::size_t rolled_up_bytes(const series::SegmentRows& chunk);
 

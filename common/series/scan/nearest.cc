@@ -2,8 +2,14 @@
 
 namespace dunlin::series {
 
-NearestValues::NearestValues(SeriesSet& set, TimeSpan times, bool newest, std::size_t count)
-    : set_(set), times_(times), newest_(newest), count_(count), batch_(set.new_batch()) {}
+NearestValues::NearestValues(SeriesSet& set, TimeSpan times, bool newest, std::size_t count,
+                             bool rhythms)
+    : set_(set),
+      times_(times),
+      newest_(newest),
+      count_(count),
+      rhythms_(rhythms),
+      batch_(set.new_batch()) {}
 
 const NearestValues::Found& NearestValues::found_of(const Series& series) const {
   static const Found kNothing{};
@@ -30,6 +36,19 @@ std::span<const NearValue> NearestValues::of(const Series& series) {
   return found_of(series).values;
 }
 
+Rhythm NearestValues::rhythm(std::uint32_t series, std::size_t field) const {
+  if (!rhythms_ || series >= values_.size()) return {};
+  const std::optional<std::size_t> place = place_of(values_[series], field);
+  return place ? values_[series].rhythms[*place / count_] : Rhythm();
+}
+
+// Returns null unless rhythms are searched and the field has had a value.
+Rhythm* NearestValues::rhythm_of(const Series& series, std::size_t field) {
+  const std::optional<std::size_t> place =
+      rhythms_ ? place_of(found_of(series), field) : std::nullopt;
+  return place ? &values_[series.id].rhythms[*place / count_] : nullptr;
+}
+
 void NearestValues::forget(const Series& series) {
   if (series.id < values_.size()) held_ -= std::exchange(values_[series.id], {}).values.size();
 }
@@ -42,6 +61,7 @@ bool NearestValues::may_improve(const Series& series, TimeSpan times, const Cata
     if (field < 0 || (fields >> field % 64 & 1) == 0) continue;
     const std::optional<std::size_t> place = place_of(known, i);
     if (!place) return true;
+    if (rhythms_ && known.rhythms[*place / count_].may_change(times.last)) return true;
     const NearValue& farthest = known.values[*place + count_ - 1];
     if (!farthest.exists() ||
         (newest_ ? farthest.time <= times.last : farthest.time >= times.first))
@@ -63,6 +83,10 @@ Result<void> NearestValues::offer(const Series& series, std::size_t field, NearV
     const auto at = std::lower_bound(found.fields.begin(), found.fields.end(), field);
     const std::ptrdiff_t before = (at - found.fields.begin()) * static_cast<std::ptrdiff_t>(count_);
     found.values.insert(found.values.begin() + before, added, NearValue{});
+    if (rhythms_) {
+      found.rhythms.insert(found.rhythms.begin() + (at - found.fields.begin()), added / count_,
+                           Rhythm());
+    }
     if (!dense) found.fields.insert(at, static_cast<std::uint32_t>(field));
   }
   const std::span<NearValue> known =
@@ -94,6 +118,9 @@ Result<void> NearestValues::offer_batch(std::int64_t chunk) {
       for (std::size_t i = 0; i < end - begin; ++i) {
         const std::size_t row = newest_ ? end - 1 - i : begin + i;
         if (!batch_.fields[field].has(row)) continue;
+        // The readings of a chunk come in the order of time.
+        if (best_.size() == count_ && chunk != 0 && batch_.times[row] != batch_.times[best_.back()])
+          break;
         if (best_.size() == count_ && !is_nearer(row, best_.back())) continue;
         if (best_.size() == count_) best_.pop_back();
         best_.insert(std::ranges::upper_bound(best_, row, is_nearer), row);
@@ -106,6 +133,11 @@ Result<void> NearestValues::offer_batch(std::int64_t chunk) {
                           &set_.last_schema(),
                           chunk,
                           value.decimals}));
+      }
+      Rhythm* const rhythm = best_.empty() ? nullptr : rhythm_of(series, field);
+      for (std::size_t row = end; rhythm != nullptr && row-- > begin;) {
+        if (chunk != 0 && !rhythm->may_change(batch_.times[row])) break;
+        if (batch_.fields[field].has(row)) rhythm->add(batch_.times[row]);
       }
     }
   }
@@ -132,6 +164,7 @@ Result<void> NearestValues::offer_rollups(const SeriesChunk& source) {
                       rollup.single || rollup.state,
                       rollup.resets < 0,
                       !rollup.state}));
+    if (Rhythm* const rhythm = rhythm_of(*source.series, rollup.field)) rhythm->add(rollup);
   }
   batch_.clear();
   return {};
@@ -217,7 +250,7 @@ Result<void> NearestValues::search_chunks(std::span<Series* const> series) {
 }
 
 void NearestValues::add_rollups(const Series& series, std::vector<Rollup>& out) const {
-  const auto& [fields, known] = found_of(series);
+  const auto& [fields, known, rhythms] = found_of(series);
   for (std::size_t n = 0; n < known.size(); ++n) {
     const std::size_t i = newest_ ? known.size() - 1 - n : n;
     const NearValue& near = known[i];

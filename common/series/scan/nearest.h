@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/series/rhythm.h"
 #include "common/series/scan/series_set.h"
 
 namespace dunlin::series {
@@ -18,8 +19,9 @@ struct NearValue : Point {
 // the latest values, or the neighbours of a range. A part of SeriesCursor.
 class NearestValues {
  public:
-  // `set` must outlive this object.
-  NearestValues(SeriesSet& set, TimeSpan times, bool newest, std::size_t count);
+  // `set` must outlive this object. With `rhythms`, it also searches for the Rhythm of each field.
+  NearestValues(SeriesSet& set, TimeSpan times, bool newest, std::size_t count,
+                bool rhythms = false);
 
   // Lets search_chunks() warn of the gaps that may have had nearer values. It finds further series.
   Result<void> find_gaps();
@@ -39,6 +41,7 @@ class NearestValues {
                    std::uint64_t fields = ~std::uint64_t{0}) const;
   // Appends the values as rollups in the order of time. Their texts are valid until forget().
   void add_rollups(const Series& series, std::vector<Rollup>& out) const;
+  Rhythm rhythm(std::uint32_t series, std::size_t field) const;
   void forget(const Series& series);
 
  private:
@@ -46,9 +49,11 @@ class NearestValues {
   struct Found {
     std::vector<std::uint32_t> fields;  // ascending; empty if `values` has all fields, or none
     std::vector<NearValue> values;      // `count_` for each field
+    std::vector<Rhythm> rhythms = {};   // one for each field of `values`, if they are searched
   };
   const Found& found_of(const Series& series) const;
   std::optional<std::size_t> place_of(const Found& found, std::size_t field) const;
+  Rhythm* rhythm_of(const Series& series, std::size_t field);
   void note_gaps(const Series& series);
   Result<void> offer_batch(std::int64_t chunk);
   Result<void> offer_rollups(const SeriesChunk& source);
@@ -57,6 +62,7 @@ class NearestValues {
   const TimeSpan times_;
   const bool newest_;
   const std::size_t count_;
+  const bool rhythms_;
   std::vector<Found> values_;                                        // by the id of the series
   std::map<const Series*, std::vector<ChunkIndex::FoundGap>> gaps_;  // under null: of any series
   std::size_t held_ = 0;
