@@ -108,8 +108,8 @@ function(add_parsed_test path processors)
     set(processors 1)
     set(length long)  # for the timeout
   endif()
-  # Tests must not depend on this machine's NTP and uptime. Those of clocks remove the variable.
-  set(environment DUNLIN_TRUST_CLOCK=1 DUNLIN_BIN=${bin} LC_ALL=C.UTF-8
+  # Tests must not depend on this machine's NTP, uptime and zone. Those of clocks override this.
+  set(environment DUNLIN_TRUST_CLOCK=1 DUNLIN_BIN=${bin} LC_ALL=C.UTF-8 TZ=UTC
     PYTHONPATH=${PROJECT_SOURCE_DIR}:${bin}/../python PYTHONDONTWRITEBYTECODE=1)
   set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${${length}_seconds}
     SKIP_RETURN_CODE 77 PROCESSORS ${processors} RUN_SERIAL "${alone}" ENVIRONMENT "${environment}"

@@ -136,6 +136,7 @@ Result<void> Device::restart_input(const std::string& id) {
   if (std::ranges::count(ids, id) == 0)
     return {Errc::not_found, "no input is called \"" + id + "\"" + config::did_you_mean(id, ids)};
   sampler_.stop_input(id);
+  sampler_.recognise(fresh.inputs, config_.node.database.data_dir);
   for (inputs::ConfiguredInput& each : fresh.inputs) {
     if (each.id == id) sampler_.start(each, config_.node.database.data_dir);
   }

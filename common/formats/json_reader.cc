@@ -23,6 +23,12 @@ constexpr int kDepthMax = 16;
 // after this many documents without it.
 constexpr int kObjectsBeforeMissing = 100;
 
+// A clock that was never set is older than 2010, unless it begins at its firmware's date.
+constexpr UtcMicros kYear2010 = 1'262'304'000'000'000;
+// A number may be an uptime, so it counts as a Unix time only this close to its arrival.
+constexpr Duration kUnixTimeBehindMax = std::chrono::days(30),
+                   kUnixTimeAheadMax = std::chrono::days(2);
+
 // Splits a JSON path, "/a~1b/c" or "a.b", into its components.
 std::vector<std::string> split_path(std::string_view key) {
   const bool pointer = key.starts_with('/');
@@ -269,8 +275,10 @@ struct JsonReader::Access {
   const bool wrapped;
   const Spellings& spellings;
   std::vector<Reading>& out;
+  const std::optional<UtcMicros> arrival;
 
-  const Json* outer = nullptr;  // the document, while the elements of `each` are read
+  const Json* found_time = nullptr;  // the member that find_time() has taken last
+  const Json* outer = nullptr;       // the document, while the elements of `each` are read
 
   static const Json* find(const Json& json, const Key& key) {
     const Json* const found = key.text.empty() ? nullptr : follow(json, key);
@@ -291,6 +299,7 @@ struct JsonReader::Access {
   bool ignored(const std::string& name, const Json& json) const {
     const auto names = [&](const Key& key) { return name == key.text || name == key.dotted; };
     if (name.empty()) return false;
+    if (&json == found_time) return true;
     const auto names_from_outside = [&](const Key& key) {
       return key.dotted == reader.root_.dotted + "." + name;
     };
@@ -369,9 +378,47 @@ struct JsonReader::Access {
     return {};
   }
 
+  // Returns whether it has given the reading the time of a member that no setting names.
+  bool take_if_time(const std::string& name, const Json& member, Reading& to) const {
+    if (!member.is_string() && !member.is_number()) return false;
+    const std::string text = member.is_string() ? member.get<std::string>() : member.dump();
+    std::optional<Duration> repeats_after;
+    const Result<std::int64_t> time = reader.time_format_.parse(text, &repeats_after);
+    if (!time.ok()) return false;
+    if (reader.time_format_.is_local(text)) {
+      const bool is_date = text.size() <= 10;
+      if (is_date || ignored(name, member)) return false;
+      if (repeats_after == kZoneUnknown && !reader.has_preset_) to.repeats_after = kZoneUnknown;
+      if (!reader.has_zone_) return false;
+    } else if (parse_real(text) && (arrival ? *time < *arrival - kUnixTimeBehindMax.count() ||
+                                                  *time > *arrival + kUnixTimeAheadMax.count()
+                                            : *time < kYear2010)) {
+      return false;
+    }
+    if (arrival && *time < kYear2010) return false;
+    to.time_us = *time;
+    to.repeats_after = repeats_after;
+    return true;
+  }
+
+  void find_time(const Json& json, Reading& to) {
+    if (!json.is_object() || json.size() < 2) return;
+    for (const std::string& wanted : reader.time_names_) {
+      for (auto member = json.begin(); member != json.end(); ++member) {
+        const std::string& name = member.key();
+        if (name.size() != wanted.size() || lower(name) != wanted ||
+            !take_if_time(name, *member, to))
+          continue;
+        found_time = &*member;
+        return;
+      }
+    }
+  }
+
   void read_time(const Json& json, Reading& to) {
     const Json* time = find(json, reader.time_);
-    if (time == nullptr || time->is_null()) return;
+    if (time == nullptr) return find_time(json, to);
+    if (time->is_null()) return;
     if (!time->is_string() && !time->is_number()) {
       return to.complain({Errc::malformed, "the time is neither a text nor a number"});
     }
@@ -490,17 +537,27 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
   *reader.time_.seen = !table.has("time");
   reader.each_ = key_from(table.text("each"));
   reader.name_ = key_from(table.text("name"));
-  reader.time_format_ = TimeFormat::from(table);
+  reader.time_format_ = TimeFormat::from(table, time_default);
   if (reader.time_.text.empty()) TimeFormat::refuse_keys(table);
   for (const std::string& name : table.texts("ignore")) reader.ignore_.push_back(key_from(name));
   if (!reader.ignore_.empty() && !reader.mappings_.empty())
     table.add_error("ignore", "has no effect, because [input.fields] already chooses the members");
+  reader.has_zone_ = table.has("timezone");
+  reader.has_preset_ = std::ranges::count(table.keys(), "preset") > 0;
+  for (const std::string name : {"time", "timestamp", "datetime"}) {
+    const auto names_it = [&](const Key& key) { return lower(key.path.back()) == name; };
+    if (!table.has("time") && !table.has("time_format") &&
+        std::ranges::none_of(reader.mappings_, names_it, &Mapping::key) &&
+        std::ranges::none_of(reader.tags_, names_it) &&
+        std::ranges::none_of(reader.ignore_, names_it))
+      reader.time_names_.push_back(name);
+  }
   if (!table.has("ignore")) reader.ignore_ = {key_from("Time"), key_from("last_seen")};
   return reader;
 }
 
 Result<void> JsonReader::read(std::string_view json, const std::string& stream, bool wrapped,
-                              std::vector<Reading>& out) const {
+                              std::vector<Reading>& out, std::optional<UtcMicros> arrival) const {
   DUNLIN_TRY(check_size(json));
   const RequestBudget::Scope scope;  // the message of an input has no budget yet
   const std::size_t before = out.size();
@@ -517,7 +574,7 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
     Reading reading;
     reading.stream = stream;
     const Spellings spellings(text, document);
-    Access access{*this, wrapped, spellings, out};
+    Access access{*this, wrapped, spellings, out, arrival};
     read = access.read(document, std::move(reading));
     if (const Result<void> budget = RequestBudget::outcome(); !budget.ok()) read = budget;
     if (read.ok() && out.size() > before && document.is_structured())

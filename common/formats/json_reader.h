@@ -30,8 +30,11 @@ class JsonReader {
   //
   // Returns `malformed` and appends nothing for any other input. Sets Reading::complaint if a value
   // does not fit its type, or if no document so far has had a member that the settings name.
+  //
+  // Without the key `time`, a member such as "time" or "timestamp" gives the time if it clearly is
+  // one. `arrival` helps to judge that; a recording has none.
   Result<void> read(std::string_view json, const std::string& stream, bool wrapped,
-                    std::vector<Reading>& out) const;
+                    std::vector<Reading>& out, std::optional<UtcMicros> arrival = {}) const;
 
  private:
   using Path = std::vector<std::string>;
@@ -52,6 +55,8 @@ class JsonReader {
   std::vector<Mapping> mappings_;
   Key time_, each_, name_, root_;
   TimeFormat time_format_;
+  std::vector<std::string> time_names_;  // in lower case: the members that may have the time
+  bool has_zone_ = false, has_preset_ = false;
   std::vector<Key> ignore_, tags_;
   std::shared_ptr<std::atomic<int>> objects_ = std::make_shared<std::atomic<int>>(0);
 };

@@ -179,9 +179,10 @@ class DocumentParser final : public Parser {
  private:
   Result<Readings> read(std::string_view json, const Context& context) {
     readings_.clear();
-    DUNLIN_TRY(reader_ != nullptr
-                   ? reader_->read(json, context.stream, source_ != Source::messages, readings_)
-                   : read_senml(json, context.stream, context.now_us, readings_));
+    const auto arrival = source_ == Source::file ? std::nullopt : std::optional(context.now_us);
+    DUNLIN_TRY(reader_ != nullptr ? reader_->read(json, context.stream, source_ != Source::messages,
+                                                  readings_, arrival)
+                                  : read_senml(json, context.stream, context.now_us, readings_));
     return Readings(readings_);
   }
 

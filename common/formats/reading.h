@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -22,6 +23,11 @@ struct NamedValue {
   bool is_tag() const { return field.type == FieldType::tag; }
 };
 
+// In Reading::repeats_after, says that the source has given a local time of an unknown zone.
+inline constexpr Duration kZoneUnknown = Duration::min();
+// A sensor's clock that was never set begins in 1970 or 2000, so it stays below this time, 2001.
+inline constexpr UtcMicros kClockSetAfter = 978'307'200'000'000;
+
 // A reading from a self-describing source, such as a line of line protocol or a JSON object.
 struct Reading {
   std::string stream;
@@ -35,6 +41,12 @@ struct Reading {
   // occurrence. See TimeZone::to_utc().
   std::optional<Duration> repeats_after = {};
 
+  // Returns whether the source's time needs the key `timezone`. `time_us` takes it for UTC, if set.
+  bool lacks_zone() const { return repeats_after == kZoneUnknown; }
+  bool has_tags() const {
+    return std::ranges::any_of(
+        values, [](const NamedValue& each) { return each.is_tag() && !each.text.empty(); });
+  }
   void clear() {
     stream.clear();
     time_us.reset();
@@ -87,6 +99,10 @@ struct Reading {
     NamedValue& named = add(name, FieldType::tag);
     named.cell.kind = value.empty() ? Cell::Kind::missing : Cell::Kind::text;
     named.text = value;
+  }
+  void prepend_tag(std::string_view name, std::string_view value) {
+    add_tag(name, value);
+    std::rotate(values.begin(), values.end() - 1, values.end());
   }
   // Adds a decimal: `mantissa` / 10^`decimals`.
   void add_decimal(std::string_view name, std::int64_t mantissa, std::uint8_t decimals,

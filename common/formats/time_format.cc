@@ -1,9 +1,12 @@
 #include "common/formats/time_format.h"
 
 #include <cmath>
+#include <ctime>
 #include <optional>
 #include <utility>
 
+#include "common/base/text/text.h"
+#include "common/formats/reading.h"
 #include "common/formats/text.h"
 
 namespace dunlin::formats {
@@ -37,6 +40,25 @@ TimeUnit unit_of(DecimalNumber count) {
   return size < 1e17 ? TimeUnit::micros : TimeUnit::nanos;
 }
 
+// Looks at each season, because London has UTC only in winter. The C library also knows TZ.
+bool machine_is_outside_utc() {
+  constexpr std::time_t kSeason = std::time_t{91} * 86'400;
+  ::tzset();
+  for (std::time_t time = std::time(nullptr), end = time + 4 * kSeason; time < end;
+       time += kSeason) {
+    std::tm local{};
+    if (::localtime_r(&time, &local) != nullptr && local.tm_gmtoff != 0) return true;
+  }
+  return false;
+}
+
+// Accepts the name "dateutc" and the pattern "%FT%TZ", but not "Time, GMT-07:00".
+bool says_utc(const std::string& name, const std::string& pattern) {
+  const std::string both = lower(name + " " + pattern) + " ";
+  const std::size_t at = std::min(both.find("utc"), both.find("gmt"));
+  return pattern.ends_with('Z') || (at != both.npos && both[at + 3] != '+' && both[at + 3] != '-');
+}
+
 }  // namespace
 
 Result<std::int64_t> micros_from(DecimalNumber count, TimeUnit unit) {
@@ -54,20 +76,23 @@ Result<std::int64_t> micros_from(DecimalNumber count, TimeUnit unit) {
   return micros;
 }
 
-TimeFormat TimeFormat::from(config::Table& table) {
+TimeFormat TimeFormat::from(config::Table& table, const std::string& time_default) {
   Result<TimeZone> zone = TimeZone::from(table.text("timezone", "UTC"));
   if (!zone.ok()) table.add_error("timezone", zone.error().context);
   Result<TimeFormat> format =
       from(table.text("time_format", "auto"), zone.ok() ? *std::move(zone) : TimeZone());
-  if (format.ok()) return *std::move(format);
+  if (format.ok()) {
+    format->zone_unknown_ = !table.has("timezone") &&
+                            !says_utc(table.text("time", time_default), format->text_) &&
+                            machine_is_outside_utc();
+    return *std::move(format);
+  }
   table.reject("time_format", format.error().context);
   return {};
 }
 
 void TimeFormat::refuse_keys(config::Table& table) {
-  for (const char* const key : {"time_format", "timezone"}) {
-    if (table.has(key)) table.add_error(key, "has no effect without `time`");
-  }
+  if (table.has("time_format")) table.add_error("time_format", "has no effect without `time`");
 }
 
 Result<TimeFormat> TimeFormat::from(std::string_view text, TimeZone zone) {
@@ -77,6 +102,7 @@ Result<TimeFormat> TimeFormat::from(std::string_view text, TimeZone zone) {
                                                                 {"unix_ns", TimeUnit::nanos}};
   TimeFormat format;
   format.parser_ = TimeParser(zone);
+  format.text_ = text;
   if (text == "auto") return format;
   if (text == "iso8601") {
     format.kind_ = Kind::text;
@@ -101,9 +127,17 @@ Result<TimeFormat> TimeFormat::from(std::string_view text, TimeZone zone) {
               "such as \"%Y-%m-%d %H:%M:%S\")"};
 }
 
+bool TimeFormat::is_local(std::string_view text) const {
+  if (kind_ == Kind::number) return false;
+  static const TimeZone kOther = TimeZone::from("+01:00").value();
+  const Result<std::int64_t> in_utc = from(text_).value().parse(text);
+  return in_utc.ok() && from(text_, kOther).value().parse(text).value_or(*in_utc) != *in_utc;
+}
+
 Result<std::int64_t> TimeFormat::parse(std::string_view text,
                                        std::optional<Duration>* repeats_after) const {
   text = without_blanks(text);
+  if (zone_unknown_ && repeats_after != nullptr && is_local(text)) *repeats_after = kZoneUnknown;
   const std::string iso = kind_ == Kind::automatic ? iso_from_compact(text) : "";
   if (!iso.empty()) {
     if (const auto time = parser_.parse(iso, repeats_after)) return *time;

@@ -33,21 +33,28 @@ class TimeFormat {
   // Reads the keys of an [[input]] and records errors in the table:
   //
   //   time_format  "auto"
-  //   timezone     "UTC": the zone of times without an offset; see TimeZone::from()
-  static TimeFormat from(config::Table& table);
-  // Reports these keys as errors. Call it if the input has no `time`.
+  //   timezone     the zone of times without an offset; see TimeZone::from()
+  //
+  // Without `timezone`, such times count as UTC. On a machine in another zone, parse() also marks
+  // them with kZoneUnknown, unless the key `time` or the pattern says UTC.
+  static TimeFormat from(config::Table& table, const std::string& time_default = "");
+  // Reports `time_format` as an error. Call it if the input has no `time`.
   static void refuse_keys(config::Table& table);
 
   // Returns `malformed` when `text` does not follow the format or is beyond the year 9999.
   // TimeZone::to_utc() explains `repeats_after`.
   Result<std::int64_t> parse(std::string_view text,
                              std::optional<Duration>* repeats_after = nullptr) const;
+  // Returns whether `text` is a local time, which means another moment in each zone.
+  bool is_local(std::string_view text) const;
 
  private:
   enum class Kind : std::uint8_t { automatic, number, text };
   Kind kind_ = Kind::automatic;
   TimeUnit unit_ = TimeUnit::by_size;
   TimeParser parser_;
+  std::string text_ = "auto";
+  bool zone_unknown_ = false;
 };
 
 }  // namespace dunlin::formats

@@ -1,5 +1,7 @@
 #include "common/http/sensor_port.h"
 
+#include <arpa/inet.h>
+
 #include "common/base/request_budget.h"
 #include "common/http/host.h"
 #include "common/http/request_reader.h"
@@ -36,7 +38,10 @@ Response answer_sensor(const SensorPort& port, const Request& request) {
       request.body.empty() ? request.parameter("").value_or("") : request.body;
   if (message.empty())
     return refuse_sensor(port, request, 400, "has no query, and no body with a length");
-  const Result<void> taken = port.take(address_text(request), message);
+  char address[INET6_ADDRSTRLEN] = "";
+  ::inet_ntop(request.client_address.size() == sizeof(in6_addr) ? AF_INET6 : AF_INET,
+              request.client_address.data(), address, sizeof address);
+  const Result<void> taken = port.take({address_text(request), address}, message);
   // Stations that speak the protocol of Weather Underground look for this word.
   return taken.ok() ? Response{200, "text/plain", "success\n"} : problem(taken.error());
 }

@@ -17,8 +17,12 @@ struct SensorPort {
   std::string listen;  // HOST:PORT
   std::string path;    // "" for any
   Networks allow;
+  struct Sender {
+    std::string text;     // for people
+    std::string address;  // the whole IP address
+  };
   // Takes the body of a request, or else its query. The sender gets the error. Runs on one thread.
-  std::function<Result<void>(const std::string& sender, std::string_view message)> take = {};
+  std::function<Result<void>(const Sender& sender, std::string_view message)> take = {};
   // Learns of each request that does not reach `take`. Runs on several threads, and must not block.
   std::function<void(const std::string& why)> refused = {};
 };

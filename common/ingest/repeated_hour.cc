@@ -48,7 +48,7 @@ bool RepeatedHour::Series::takes_second(UtcMicros first, std::int64_t shift,
 
 void RepeatedHour::resolve(formats::Reading& reading, std::optional<UtcMicros> arrival) {
   const std::optional<Duration> shift = std::exchange(reading.repeats_after, std::nullopt);
-  if (!shift || !reading.time_us) return;
+  if (!shift || *shift == formats::kZoneUnknown || !reading.time_us) return;
   UtcMicros& time = *reading.time_us;
   const std::size_t key = series_hash_of(reading);
   if (series_.size() == kLocalSeriesMax && !series_.contains(key)) {

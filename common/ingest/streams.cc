@@ -205,11 +205,9 @@ Result<void> SelfDefiningStreams::learn_metadata(Stream& stream, Reading& readin
 }
 
 bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stamp) const {
-  constexpr std::int64_t kYear2000 = 10'957 * kUtcDay;
   if (!reading.time_us || times_ == Times::believed) return reading.time_us.has_value();
   const std::int64_t said = *reading.time_us;
-  const bool unset =
-      times_ == Times::live ? said < kYear2000 + kUtcDay : said > 0 && said < kUtcDay;
+  const bool unset = times_ == Times::live ? said < kClockSetAfter : said > 0 && said < kUtcDay;
   return !unset && (!stamp.utc() || said < stamp.time_us + Duration(kDatedAheadMax).count());
 }
 

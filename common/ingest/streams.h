@@ -29,7 +29,7 @@ inline constexpr char kTooManyStreams[] = "too_many_streams";
 //
 // If the source's clock is evidently not set, a reading gets the current time instead. Its field
 // `device_time` keeps the source's time, in microseconds since 1970. This applies to times more
-// than 90 days ahead or before 2000. A recording never gets the current time: add() refuses its
+// than 90 days ahead or before 2001. A recording never gets the current time: add() refuses its
 // times that are more than 90 days ahead, or after midnight on 1 January 1970.
 class SelfDefiningStreams {
  public:

@@ -25,6 +25,12 @@ using namespace ingest;
 // the input again after a pause, and reports nothing.
 inline constexpr char kEndedCleanly[] = "ended_cleanly";
 
+// What an input says about times of an unknown zone, and the reason of an error with that text.
+inline constexpr char kZoneQuestion[] =
+    "the source's times name no zone; set `timezone` to that of its clock, such as "
+    "\"America/Chicago\" or \"UTC\"";
+inline constexpr char kNeedsZone[] = "needs_zone";
+
 // A reading or a value that the cleaning steps of an input have left out on purpose.
 struct Discard {
   enum class Reason { filtered, no_value, out_of_range };
@@ -47,6 +53,9 @@ class InputSink : public BatchSink {
     std::string node, folder;
     // Set by a test (trial.h). The driver must leave no trace, and take nothing from the agent.
     bool trial = false;
+    // The beginning of the paths of this input's own files. It stays when the settings change.
+    std::string memory = {};
+    bool joins_sources = false;  // the owner wants one series for all senders and files
   };
   virtual Result<Home> home() { return Home(); }
 
@@ -67,6 +76,9 @@ class InputSink : public BatchSink {
 
   // Sets whether the readings that append_new() skips may be new ones. The status counts those.
   virtual void doubt_copies(bool) {}
+
+  // Says that a reading got the time of its arrival, because the input lacks the key `timezone`.
+  virtual void ask_for_zone() {}
 
   // Says that the cause of the errors so far is gone, although no reading has come yet.
   virtual void recovered() {}
@@ -114,6 +126,11 @@ struct ConfiguredInput {
   Duration sleep_max = {};    // for so long, the source may be unreachable or silent
   Duration interval = {};     // its key `interval`; zero if that is absent
   std::string stream = {};    // where its readings go, unless they name their streams themselves
+  std::string address = {};   // the keys that locate its source; empty if its settings are wrong
+  bool has_own_id = false;
+  bool joins_sources = false;
+  bool may_mix = false;      // another input may store the same fields in its stream, without tags
+  std::uint32_t number = 0;  // see SeriesOwners; 0 if the node does not remember the input
 };
 // Reads every [[input]]. Records errors in the config::Document of `root`. A wrong definition or
 // password from the settings is no such error: it gives an input that fails, so the others run.

@@ -99,6 +99,16 @@ void Intake::report(const std::string& where, const Error& error) {
   if (!quiet_) sink_.report(where, error);
 }
 
+void Intake::drop_local_time(Reading& reading) {
+  if (!reading.lacks_zone()) return;
+  sink_.ask_for_zone();
+  const std::optional<UtcMicros> time = std::exchange(reading.time_us, std::nullopt);
+  if (!time) return;
+  reading.add_integer("device_time", *time);
+  had_local_list_ = had_local_list_ || local_time_.value_or(*time) != *time;
+  local_time_ = time;
+}
+
 Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& bytes) {
   const auto where = [&] { return number == 0 ? place_ : place_ + ":" + std::to_string(number); };
   const Result<std::string_view> line = decoded_line(decoder_, bytes);
@@ -116,6 +126,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
     parsed_ = readings.error();
     return {};
   }
+  for (Reading& reading : *readings) drop_local_time(reading);
   clock_is_set_ =
       clock_is_set_ || (arrival_ && std::ranges::any_of(*readings, [&](const auto& each) {
                           return streams_.has_own_time(each, stamp);

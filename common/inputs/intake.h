@@ -74,6 +74,9 @@ class Intake {
   // Returns the last refusal of a reading that exceeds a limit. The sink has got it, too.
   const Result<void>& fitted() const { return fitted_; }
 
+  // Returns whether readings had several local times of an unknown zone, so that they are not live.
+  bool had_local_list() const { return had_local_list_; }
+
   // Says that the caller has passed the message to InputSink::received() itself.
   void set_shown() { shown_ = true; }
 
@@ -100,6 +103,8 @@ class Intake {
 
  private:
   void report(const std::string& where, const Error& error);
+  // Gives a reading the time of its arrival if its own time lacks a zone.
+  void drop_local_time(Reading& reading);
   // Returns a function that takes lines until one fails, and puts that error into `state`.
   LineSplitter::OnLine taker(Result<void>& state);
   // `number` is that of the line, or 0 for a whole message.
@@ -119,6 +124,8 @@ class Intake {
   std::optional<bool> new_;  // the answer of `is_new_`
   Result<void> parsed_, fitted_;
   bool skip_ = false, shown_ = false, quiet_ = false;
+  std::optional<UtcMicros> local_time_;  // the last one that lacked a zone
+  bool had_local_list_ = false;
   bool clock_is_set_ = false;  // a reading of the message keeps its own time
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
 };

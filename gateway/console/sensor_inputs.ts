@@ -1,4 +1,4 @@
-// Finds the inputs that read a sensor. A reading does not name its input, so its stream decides.
+// Finds the inputs that read a sensor. Most readings do not name their input, so the stream decides.
 import { Definition, KEYS } from "./input_kinds";
 import { Sensor } from "./sensor_list";
 
@@ -16,9 +16,12 @@ const fits = (pattern: string, stream: string) =>
   new RegExp(`^${pattern.split(/\{\w+\}/).map(escaped).join(".*")}$`).test(stream);
 
 // Returns those inputs of the sensor's device that may read it. The answer is `certain` if exactly
-// one input names the sensor's stream.
-export function inputsOf<Input extends { input: Definition }>({ stream }: Sensor, all: Input[]) {
-  const naming = all.filter(each => streamsOf(each.input).includes(stream));
+// one input names the sensor's stream, or if the tag `source` names one of them.
+export function inputsOf<Input extends { name: string; input: Definition }>(
+  { stream, tags }: Sensor, all: Input[]) {
+  const ofStream = all.filter(each => streamsOf(each.input).includes(stream));
+  const tagged = ofStream.filter(each => each.name === tags.source);
+  const naming = tagged.length ? tagged : ofStream;
   return { certain: naming.length === 1,
     inputs: naming.length ? naming
       : all.filter(each => streamsOf(each.input).some(pattern => fits(pattern, stream))) };

@@ -439,15 +439,18 @@ scenario('the form saves only what it shows, and keeps topics apart', async (fle
   const broker = await homeBroker(fleet), home = await fleet.gateway({ name: 'home' });
   broker.retain('sensors/freezer', { temperature: -18 });
   broker.retain('sensors/kitchen', { temperature: 22 });
-  const page = await browser.signedIn(home, { path: `#/device?id=${home.id}` });
+  const page = await browser.signedIn(home,
+    { path: `#/device?id=${home.id}`, timezoneId: 'America/Chicago' });
   await click(page, 'Add a sensor');
   await choose(page, 'MQTT messages');
+  assert.equal(await control(page, 'Time zone').inputValue(), 'America/Chicago');
   await page.getByText('More settings').click();
   await enter(page, { 'MQTT broker': broker.url, Topics: 'sensors/+', TOML: 'retained = true' });
   await look(page, 'topics');
   await save(page);
   const { inputs } = await home.get(`v1/inputs/definitions?scope=device:${home.id}`);
   assert.equal(inputs.find(({ name }) => name === 'mqtt').input.stream, undefined);
+  assert.equal(inputs.find(({ name }) => name === 'mqtt').input.timezone, 'America/Chicago');
   await eventually(async () => assert.deepEqual(
     await values(home, "SELECT stream, value FROM latest('*', 'temperature') ORDER BY 1"),
     ['sensors/freezer,-18', 'sensors/kitchen,22']));

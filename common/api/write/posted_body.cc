@@ -200,7 +200,8 @@ Result<void> PostedBody::take_json() {
   }
   DUNLIN_ASSIGN(const formats::JsonReader reader, json_reader_for(settings));
   std::vector<formats::Reading> readings;
-  DUNLIN_TRY(reader.read(text_, stream == settings.end() ? "" : stream->second, true, readings));
+  DUNLIN_TRY(reader.read(text_, stream == settings.end() ? "" : stream->second, true, readings,
+                         stamp_.utc()));
   // The client can send JSON again after an error, so one bad value refuses the whole body.
   for (const formats::Reading& reading : readings) {
     if (reading.complaint) return {Errc::invalid_argument, reading.complaint->context};

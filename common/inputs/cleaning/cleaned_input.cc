@@ -89,6 +89,7 @@ class CleaningSink final : public InputSink {
   void forget_news() override { deadband_.forget(); }
   void doubt_copies(bool doubts) override { sink_.doubt_copies(doubts); }
   void doubt_times(const std::string& why) override { sink_.doubt_times(why); }
+  void ask_for_zone() override { sink_.ask_for_zone(); }
   void recovered() override { sink_.recovered(); }
   void waiting(std::optional<std::chrono::microseconds> timeout) override {
     sink_.waiting(timeout);

@@ -25,6 +25,7 @@
 #include "common/inputs/sampling/mixed_fields.h"
 #include "common/inputs/sampling/repeats.h"
 #include "common/inputs/sampling/silent_series.h"
+#include "common/inputs/sources/series_owners.h"
 #include "common/inputs/trial/reading_text.h"
 #include "common/node/node.h"
 
@@ -176,6 +177,7 @@ struct Sampler::Books {
   MixedFields mixed;
   Backlogs backlogs;
   DeliveredInputs delivered;
+  SeriesOwners owners;
   std::mutex applying;  // makes apply() one step
 };
 
@@ -189,6 +191,8 @@ class Sampler::Runner final : public InputSink {
         settings_(std::move(settings)),
         contents_(std::move(input.contents)),
         stream_(std::move(input.stream)),
+        number_(input.number),
+        joins_sources_(input.joins_sources),
         sleep_max_(input.sleep_max),
         restart_{kRestart.first, std::max(kRestart.max, input.interval)},
         input_(std::move(input.input)),
@@ -227,7 +231,10 @@ class Sampler::Runner final : public InputSink {
   DeliveredInputs::Streams sleeping_streams();
 
   Stamp now() override { return node_stamp(); }
-  Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override;
+  Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override {
+    const std::optional<StreamSchema> tagged = separate(schema, rows);
+    return append_all(tagged ? *tagged : schema, rows, provisional);
+  }
   Result<void> append_new(const StreamSchema& schema, Rows rows) override {
     return append_once(schema, std::move(rows), /*compares_all=*/true);
   }
@@ -240,6 +247,7 @@ class Sampler::Runner final : public InputSink {
   bool admits(const std::string& stream, bool quota_left) override;
   void doubt_times(const std::string& why) override;
   void doubt_copies(bool doubts) override { doubts_copies_ = doubts; }
+  void ask_for_zone() override { needs_zone_ = true; }
   void recovered() override;
   void may_be_quiet(Duration time) override;
   void report(const std::string& where, const Error& error, std::uint64_t times) override;
@@ -247,6 +255,10 @@ class Sampler::Runner final : public InputSink {
 
  private:
   void run();
+  std::optional<StreamSchema> separate(const StreamSchema& schema, Rows& rows) {
+    return joins_sources_ ? std::nullopt : books_->owners.separate(number_, schema, rows);
+  }
+  Result<void> append_all(const StreamSchema& schema, const Rows& rows, bool provisional);
   Result<void> append_once(const StreamSchema& schema, Rows rows, bool compares_all);
   // Appends the rows that the log lacks, and counts the others in `copies`. `exempt` is empty, or
   // as in Repeats::Plan.
@@ -311,6 +323,8 @@ class Sampler::Runner final : public InputSink {
                                         bool lasts = false);
 
   const std::string type_, id_, settings_, contents_, stream_;
+  const std::uint32_t number_;
+  const bool joins_sources_;
   const Duration sleep_max_;
   const Backoff restart_;
   const std::unique_ptr<Input> input_;
@@ -326,7 +340,7 @@ class Sampler::Runner final : public InputSink {
   const Instant started_at_ = steady_now();
   std::stop_source stop_;
   std::thread thread_;
-  std::atomic<bool> caught_up_ = false, doubts_copies_ = false;
+  std::atomic<bool> caught_up_ = false, doubts_copies_ = false, needs_zone_ = false;
   bool first_ = true;                       // no reading was stored yet
   std::atomic<std::uint64_t> refused_ = 0;  // all refused lines, rows and values
   std::set<std::string> granted_;           // the first streams; only for the input's thread
@@ -383,7 +397,8 @@ Result<void> Sampler::Runner::note_backlog(LogDatabase& database, node::Node& no
                                provisional ? TimeSpan{0, kAllTimes.last} : times, behind());
 }
 
-Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool provisional) {
+Result<void> Sampler::Runner::append_all(const StreamSchema& schema, const Rows& rows,
+                                         bool provisional) {
   Result<void> dropped;
   const auto write = [&](LogDatabase& database, node::Node& node) -> Result<void> {
     observe(schema, rows, provisional);
@@ -400,10 +415,12 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 
 Result<void> Sampler::Runner::append_once(const StreamSchema& schema, Rows rows,
                                           bool compares_all) {
-  const std::optional<StreamSchema> marked = forecasts_.mark(schema, rows, now());
-  const StreamSchema& stored = marked ? *marked : schema;
+  const std::optional<StreamSchema> tagged = separate(schema, rows);
+  const StreamSchema& own = tagged ? *tagged : schema;
+  const std::optional<StreamSchema> marked = forecasts_.mark(own, rows, now());
+  const StreamSchema& stored = marked ? *marked : own;
   const Repeats::Plan plan = repeats_.plan(stored, rows, compares_all);
-  if (!plan.compares) return append(stored, std::move(rows), false);
+  if (!plan.compares) return append_all(stored, rows, false);
   std::size_t copies = 0;
   const Result<void> result = append_compared(stored, rows, plan.exempt, copies);
   if (result.ok() && copies == 0) repeats_.found_no_copies();
@@ -549,6 +566,8 @@ Result<InputSink::Home> Sampler::Runner::home() {
     home = {database.node_id(), path.substr(0, path.rfind('/'))};
     return {};
   }));
+  if (number_ != 0) home.memory = home.folder + "/input-" + std::to_string(number_);
+  home.joins_sources = joins_sources_;
   return home;
 }
 
@@ -799,6 +818,14 @@ void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
         {.advice = "A broker repeats messages after a crash. If two real readings can be "
                    "equal, let sensors send milliseconds, and make topic levels tags."}));
   }
+  if (needs_zone_ && !fails()) {
+    problems.push_back(make_problem(
+        "bad_configuration",
+        title() + " stores readings at the time of their arrival, because " + kZoneQuestion + ".",
+        {.advice =
+             "Edit the input on the tab Sensors, or in its file. To keep the time of arrival, "
+             "set `time = \"\"`."}));
+  }
   if (crowded_) {
     problems.push_back(make_problem(
         "bad_configuration",
@@ -909,23 +936,31 @@ const Sampler::OnPosted& Sampler::on_readings() const {
 void Sampler::apply(std::vector<ConfiguredInput>& wanted, const std::string& data_dir,
                     bool revive) {
   const std::lock_guard lock(books_->applying);
-  books_->delivered.open(data_dir);
   std::multiset<std::string> missing;
   for (const ConfiguredInput& each : wanted) missing.insert(settings_of(each, data_dir));
   const auto unwanted = [&](Runner& runner) {
     return (revive && !runner.runs()) || missing.extract(runner.settings()).empty();
   };
   stop_where(unwanted, kStopTimeout);
+  recognise(wanted, data_dir);
   for (ConfiguredInput& each : wanted) {
     if (!missing.extract(settings_of(each, data_dir)).empty()) start(each, data_dir);
     each.input.reset();
   }
 }
 
+void Sampler::recognise(std::vector<ConfiguredInput>& all, const std::string& data_dir) {
+  books_->delivered.open(data_dir);
+  books_->owners.recognise(all, data_dir, [&](const ConfiguredInput& each) {
+    return books_->delivered.find(each.contents).has_value();
+  });
+}
+
 void Sampler::start(ConfiguredInput& input, const std::string& data_dir) {
   books_->delivered.open(data_dir);
   launch({input.type, input.id, std::move(input.input), input.contents, input.sleep_max,
-          input.interval, input.stream},
+          input.interval, input.stream, input.address, input.has_own_id, input.joins_sources,
+          input.may_mix, input.number},
          settings_of(input, data_dir));
 }
 
@@ -950,6 +985,7 @@ void Sampler::supervise() {
   bool reads_files = false, behind = false;
   DeliveredInputs::Streams asleep;
   books_->delivered.save();
+  books_->owners.save();
   {
     const std::lock_guard lock(mutex_);
     for (const auto& runner : runners_) {
@@ -999,6 +1035,7 @@ void Sampler::stop_where(const std::function<bool(Runner&)>& chosen,
   const Clock::time_point deadline = Clock::now() + timeout;
   for (const auto& runner : stopped) runner->finish(deadline);
   books_->delivered.save();
+  books_->owners.save();
 }
 
 std::map<std::string, std::chrono::microseconds> Sampler::working() const {

@@ -37,6 +37,9 @@ class Sampler {
   // identifies it for apply().
   void start(const std::string& type, std::unique_ptr<Input> input, const std::string& id = {},
              const std::string& settings = {});
+  // Tells which of the inputs of a whole configuration are known ones (SeriesOwners). apply() does
+  // this itself. Call it before you start() one of them.
+  void recognise(std::vector<ConfiguredInput>& all, const std::string& data_dir);
   // Starts one of the inputs of a database in `data_dir`, and takes its driver.
   void start(ConfiguredInput& input, const std::string& data_dir);
   // Runs exactly the inputs `wanted`, and takes their drivers. An input that runs with the same

@@ -4,6 +4,7 @@
 #include <mutex>
 #include <set>
 
+#include "common/base/config/definition.h"
 #include "common/base/config/tree.h"
 #include "common/base/text/text.h"
 #include "common/base/text/units.h"
@@ -135,10 +136,10 @@ bool same_settings(const config::Tree& a, const config::Tree& b, bool is_input =
 
 // Returns the stream of an input that puts all its readings into one series, or else "".
 std::string untagged_stream(config::Tree& input) {
-  constexpr std::string_view kTypes[] = {"gpio",   "http",   "http_poller",
-                                         "modbus", "serial", "socket"};
+  constexpr std::string_view kTypes[] = {"csv",         "exec",   "file",   "gpio",  "http",
+                                         "http_poller", "modbus", "serial", "socket"};
   const auto text = [&](const char* key) { return input.find(key) ? input.find(key)->text : ""; };
-  for (const char* const key : {"preset", "tags", "name"}) {
+  for (const char* const key : {"preset", "tags", "fixed_tags", "slaves", "name"}) {
     if (input.find(key) != nullptr) return "";
   }
   if (text("format") == "line_protocol") return "";
@@ -162,7 +163,7 @@ std::set<std::string> listed_fields(config::Tree& input) {
       if (key == "register") add(each.find("field"));
     }
     for (const auto& [name, definition] : value.members) {
-      if (key == "fields") add(&definition);
+      if (key == "fields" || key == "columns") add(&definition);
       if (key == "lines") names.insert(name);
     }
   }
@@ -170,11 +171,21 @@ std::set<std::string> listed_fields(config::Tree& input) {
 }
 
 bool may_share_a_field(config::Tree& a, config::Tree& b) {
-  const config::Tree *tags_a = a.find("fixed_tags"), *tags_b = b.find("fixed_tags");
-  if (tags_a && tags_b ? !same_settings(*tags_a, *tags_b) : tags_a || tags_b) return false;
   const std::set<std::string> of_a = listed_fields(a), of_b = listed_fields(b);
   return of_a.empty() || of_b.empty() ||
          std::ranges::any_of(of_a, [&](const std::string& name) { return of_b.contains(name); });
+}
+
+// Returns the keys that say where an input finds its source.
+std::string address_of_input(config::Tree& input) {
+  std::string address;
+  for (const char* const key :
+       {"type", "preset", "url", "topics", "port", "slave", "listen", "path", "socket", "file",
+        "command", "chip", "bus", "address", "chip_select"}) {
+    if (const config::Tree* const value = input.find(key); value != nullptr && !value->is_default)
+      address += key + ("=" + config::inline_toml(*value)) + "\n";
+  }
+  return address;
 }
 
 // Stands for an input whose settings are wrong.
@@ -190,7 +201,16 @@ class WrongInput final : public Input {
 class InputReader {
  public:
   explicit InputReader(std::string data_dir) : data_dir_(std::move(data_dir)) {}
-  std::vector<ConfiguredInput> take() { return std::move(all_); }
+  std::vector<ConfiguredInput> take() {
+    for (const auto& [at, own] : untagged_) {
+      for (const auto& [other_at, other] : untagged_) {
+        if (all_[at].stream == all_[other_at].stream &&
+            all_[at].contents != all_[other_at].contents && may_share_a_field(*own, *other))
+          all_[at].may_mix = true;
+      }
+    }
+    return std::move(all_);
+  }
 
   void read(config::Table& table) {
     if (table.has("preset") && --presets_left_ < 0)
@@ -214,15 +234,17 @@ class InputReader {
                       "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
     const Duration sleep_max = table.duration("sleep_max", Duration());
     Result<std::unique_ptr<Input>> input = make_wired_input(table, wires_);
-    refuse_shared_stream(table, id);
+    const bool joins_sources = table.boolean("join_sources", false);
     refuse_repeat(table, id);
     const config::Tree* const stream = table.tree()->find("stream");
     const config::Tree* const given = table.tree()->find("interval");
     const auto interval = parse_duration(given == nullptr ? "" : given->text);
-    if (input.ok())
-      all_.push_back({type, id, *std::move(input), std::move(contents), sleep_max,
-                      interval.ok() ? *interval : Duration(),
-                      stream == nullptr ? type : stream->text});
+    if (!input.ok()) return;
+    all_.push_back({type, id, *std::move(input), std::move(contents), sleep_max,
+                    interval.ok() ? *interval : Duration(), stream == nullptr ? type : stream->text,
+                    address_of_input(*table.tree()), table.has("id"), joins_sources});
+    if (!joins_sources && !untagged_stream(*table.tree()).empty())
+      untagged_.emplace(all_.size() - 1, table.tree());
   }
 
   // Turns the errors of the table into an input that fails.
@@ -237,6 +259,7 @@ class InputReader {
     const std::string error = config::without_secrets(first.text(), table.contents());
     all_.resize(before);
     earlier_.resize(earlier);
+    untagged_.erase(before);
     all_.push_back({type, id, std::make_unique<WrongInput>(error), id + error});
   }
 
@@ -255,25 +278,10 @@ class InputReader {
     earlier_.emplace_back(id, table.tree());
   }
 
-  // Two meters in one stream and without tags would become one series. The check of new settings
-  // refuses that. A device does not, because it would stop an input that has run so far.
-  void refuse_shared_stream(config::Table& table, const std::string& id) {
-    config::Tree& own = *table.tree();
-    const std::string stream = untagged_stream(own);
-    if (!table.is_foreign() || stream.empty()) return;
-    for (const auto& [name, other] : earlier_) {
-      if (untagged_stream(*other) != stream || !may_share_a_field(own, *other) ||
-          same_settings(*other, own, true))
-        continue;
-      return table.add_error("stream", "the inputs " + name + " and " + id +
-                                           " would mix their readings in the stream " + stream +
-                                           "; give each its own stream, or set `fixed_tags`");
-    }
-  }
-
   const std::string data_dir_;
   std::vector<ConfiguredInput> all_;
   std::vector<std::pair<std::string, config::Tree*>> earlier_;  // with their ids
+  std::map<std::size_t, config::Tree*> untagged_;               // by their positions in `all_`
   UsedWires wires_;
   int presets_left_ = 32;  // each takes memory, and a gateway reads what devices report
 };

@@ -130,6 +130,10 @@ class Trial final : public InputSink {
 
   void doubt_times(const std::string& why) override { hint("The " + why + "."); }
 
+  void ask_for_zone() override {
+    hint(std::string("The readings get the time of their arrival, because ") + kZoneQuestion + ".");
+  }
+
   void may_be_quiet(Duration time) override {
     const std::lock_guard lock(mutex_);
     heard_ = heard_ || time != Duration::max();

@@ -4,6 +4,7 @@ import { ask, confirmingPost, field, hyphenate, inform, notify, select } from ".
 import { Child, button, fill, h, muted, prose, update } from "../dom";
 import { isInFleet, members, nameOf } from "../fleet";
 import { SECOND, count } from "../format";
+import { localZone } from "../formula";
 import { Definition, KEYS, KINDS, Kind, keysOf, kindOf } from "../input_kinds";
 import { setRetired } from "../sensor_editor";
 import { inputsOf } from "../sensor_inputs";
@@ -174,8 +175,9 @@ class InputDialog {
       const base = kind.name ?? Object.values(kind.is)[0];
       let name = base;
       for (let number = 2; this.taken.includes(name); number++) name = `${base}-${number}`;
+      const zone = kind.keys.includes("formats.timezone") && { timezone: localZone() };
       this.showForm({ kind: kind.title, name, scope: this.scope.value, toml: "",
-        input: { ...kind.is, ...kind.start } });
+        input: { ...kind.is, ...kind.start, ...zone } });
       this.explain();
       this.body.querySelector<HTMLElement>("h3")!.focus();
       this.dialog.form.parentElement!.scrollTo(0, 0);

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <filesystem>
 #include <map>
+#include <ranges>
 #include <tuple>
 
 #include "common/base/os/files.h"
@@ -19,6 +20,8 @@
 #include "common/formats/text.h"
 #include "common/inputs/intake.h"
 #include "common/inputs/schedule.h"
+#include "common/inputs/sources/file_sources.h"
+#include "common/inputs/sources/stable_hash.h"
 
 namespace dunlin::inputs {
 
@@ -52,12 +55,6 @@ struct FileOptions {
   // Returns whether the input replays the file with shifted timestamps.
   bool is_played() const { return repeat || shift_to_now; }
 };
-
-// Adds a line to an FNV-1a hash.
-std::uint64_t mixed(std::uint64_t check, std::string_view line) {
-  for (const char c : line) check = (check ^ static_cast<unsigned char>(c)) * 0x100000001b3;
-  return (check ^ '\n') * 0x100000001b3;
-}
 
 // Returns whether a file still has the bytes of `tail` before the offset `end`.
 bool still_has(int file, const std::string& tail, std::uint64_t end) {
@@ -123,6 +120,14 @@ class Replay {
         parser_(options.format.data.make_parser()),
         rotated_(options.follow && !leaves_),
         lost_track_(rotated_) {}
+
+  // Gives the readings without tags the tag `file`.
+  void tag_readings(const std::string& tag) {
+    streams_.keep_if([tag](Reading& reading) {
+      if (!reading.has_tags()) reading.prepend_tag("file", tag);
+      return true;
+    });
+  }
 
   // Returns whether run() has left out a last row without a line end.
   bool ended_within_a_row() const { return begins_cut_; }
@@ -308,7 +313,7 @@ class Replay {
   Result<void> take(std::uint64_t offset, std::uint64_t number,
                     const Result<std::string_view>& bytes) {
     // The hash is that of the file's own bytes, so that a change of `encoding` keeps the position.
-    check_ = mixed(check_, bytes.value_or({}));
+    check_ = stable_hash(bytes.value_or({}), check_);
     const Result<std::string_view> line = decoded_line(decoder_, bytes);
     // After the file was truncated, its first line may be a new header or just the next row. Detect
     // the columns again unless the line continues the old ones. The rest of a cut row may precede
@@ -321,8 +326,11 @@ class Replay {
     const Result<std::span<Reading>> read =
         line.ok() ? parser_->parse(*line, {options_.format.stream, now_.time_us}) : line.error();
     const std::optional<Error> dropped = parser_->take_dropped();
-    for (Reading& reading : read.ok() ? *read : std::span<Reading>())
+    bool lacks_zone = false;
+    for (Reading& reading : read.ok() ? *read : std::span<Reading>()) {
+      lacks_zone = lacks_zone || reading.lacks_zone();
       repeated_hour_.resolve(reading, caught_up_ ? now_.utc() : std::nullopt);
+    }
     if (was_read(offset)) return {};
     // The rest of a cut row may begin within a character.
     const bool undecoded = bytes.ok() && !line.ok() && !(number == 1 && begins_cut_);
@@ -352,6 +360,10 @@ class Replay {
     if (!options_.is_played() && !identified_)
       DUNLIN_TRY(identify(read->front().time_us.has_value()));
     if (was_read(offset)) return {};
+    if (lacks_zone && !options_.shift_to_now) {
+      DUNLIN_TRY(streams_.flush(sink_));
+      return Error{Errc::config, path_ + " waits, because " + kZoneQuestion, kNeedsZone};
+    }
     if (number == 1 && begins_cut_) {
       report_loss("the first row may be the rest of a cut one, so it is left out");
       return {};
@@ -516,8 +528,12 @@ bool is_file_pattern(const std::string& path) {
 // first, and follows the last one until another one changes. The log knows the position in each.
 class PatternReplay {
  public:
-  PatternReplay(const FileOptions& options, InputSink& sink, std::stop_token stop)
-      : options_(options), sink_(sink), stop_(std::move(stop)) {}
+  PatternReplay(const FileOptions& options, const InputSink::Home& home, InputSink& sink,
+                std::stop_token stop)
+      : options_(options),
+        sink_(sink),
+        stop_(std::move(stop)),
+        sources_(home, options.format, stop_) {}
 
   Result<void> run() {
     do {
@@ -560,6 +576,10 @@ class PatternReplay {
     }
     ::globfree(&found);
     read_ = std::move(present);
+    if (!changed.empty()) {
+      const auto paths = std::views::keys(read_);
+      sources_.set_files({paths.begin(), paths.end()});
+    }
     std::ranges::sort(changed);
     return changed;
   }
@@ -576,10 +596,12 @@ class PatternReplay {
       return std::ranges::any_of(changed_files(),
                                  [&](const Match& other) { return other.second != one.file; });
     });
+    if (const std::string tag = sources_.tag_of(one.file); !tag.empty()) replay.tag_readings(tag);
     const bool readable = ::access(one.file.c_str(), R_OK) == 0;
     const Result<void> done = readable ? replay.run() : os_error(one.file);
     if (!done.ok()) {
       const Errc code = done.error().code;
+      if (done.error().reason == kNeedsZone) return done;
       if (readable && code != Errc::config && code != Errc::malformed && code != Errc::truncated)
         return done;
       sink_.report(options_.file, done.error());
@@ -595,6 +617,7 @@ class PatternReplay {
   const FileOptions& options_;
   InputSink& sink_;
   const std::stop_token stop_;
+  FileSources sources_;
   std::map<std::string, Version> read_;  // of each file, from before the input has read it
   bool hinted_ = false;
 };
@@ -604,9 +627,10 @@ class FileInput final : public Input {
   explicit FileInput(FileOptions options) : options_(std::move(options)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
-    if (is_file_pattern(options_.file))
-      return unless_closed(PatternReplay(options_, sink, std::move(stop)).run());
-    return unless_closed(Replay(options_, sink, std::move(stop)).run());
+    if (!is_file_pattern(options_.file))
+      return unless_closed(Replay(options_, sink, std::move(stop)).run());
+    DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
+    return unless_closed(PatternReplay(options_, home, sink, std::move(stop)).run());
   }
 
   Result<void> take_sample(const Sample& sample, InputSink& sink) override {
@@ -635,7 +659,7 @@ Result<std::unique_ptr<Input>> make_file_input(config::Table& table, const std::
   if (options.is_played() && is_file_pattern(options.file))
     table.add_error("file", "a pattern cannot be combined with repeat or shift_to_now");
   for (const std::string& setting : options.format.data.time_settings)
-    options.meaning = mixed(options.meaning, setting);
+    options.meaning = stable_hash(setting, options.meaning);
   options.interval = interval_key(table, std::chrono::seconds(1));
   if (options.follow && table.has("interval"))
     table.add_error("interval", "has no effect with follow; a row gets the time of its arrival");

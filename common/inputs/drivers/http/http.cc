@@ -4,6 +4,7 @@
 #include "common/http/sensor_port.h"
 #include "common/inputs/cleaning/recent_messages.h"
 #include "common/inputs/intake.h"
+#include "common/inputs/sources/senders.h"
 
 namespace dunlin::inputs {
 
@@ -26,18 +27,19 @@ class HttpInput final : public Input {
       : port_(std::move(port)), format_(std::move(format)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
+    DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
+    Senders senders(home);
     SelfDefiningStreams streams;
     streams.refuse_long_texts();
     http::SensorPort port = port_;
-    port.take = [&](const std::string& sender, std::string_view message) {
-      return take(sender, message, streams, sink);
+    port.take = [&](const http::SensorPort::Sender& sender, std::string_view message) {
+      return take(sender, message, senders, streams, sink);
     };
     port.refused = [&](const std::string& why) {
       sink.report(port_.listen, {Errc::malformed, why});
     };
     const Result<std::shared_ptr<void>> server = http::open_sensor_port(port);
     if (!server.ok()) {
-      DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
       if (home.trial && server.error().reason == http::kAddressInUse)
         return {Errc::exists, server.error().context};
       return server.error();
@@ -58,20 +60,21 @@ class HttpInput final : public Input {
   }
 
  private:
-  Result<void> take(const std::string& sender, std::string_view message,
-                    SelfDefiningStreams& streams, InputSink& sink) {
-    Intake intake(format_, "a request from " + sender, streams, sink);
+  Result<void> take(const http::SensorPort::Sender& sender, std::string_view message,
+                    Senders& senders, SelfDefiningStreams& streams, InputSink& sink) {
+    Intake intake(format_, "a request from " + sender.text, streams, sink);
     const Stamp arrival = sink.now();
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
-      return recent_.note({sender, message, arrival.time_us}, timed) !=
+      return recent_.note({sender.address, message, arrival.time_us}, timed) !=
              RecentMessages::Kind::redelivered;
     });
-    DUNLIN_TRY(intake.take_message(message, arrival, station_tags(message)));
+    const auto add = [&] { return intake.take_message(message, arrival, station_tags(message)); };
+    DUNLIN_TRY(senders.separate(streams, sender.address, arrival.time_us, add));
     DUNLIN_TRY(streams.flush(sink));
     std::optional<Error> refusal = streams.take_refusal();
     if (!refusal) return intake.parsed().ok() ? intake.fitted() : intake.parsed();
     // The sender has the only copy of these readings, and may try again.
-    recent_.forget({sender, message});
+    recent_.forget({sender.address, message});
     if (refusal->code == Errc::io) refusal->code = Errc::backpressure;  // the database reopens
     return *refusal;
   }

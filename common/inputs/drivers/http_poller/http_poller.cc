@@ -56,11 +56,13 @@ class HttpPoller final : public Input {
     std::string password_file;
     Duration interval{}, timeout{};
     InputFormat format;
+    bool is_named_by_host = false;  // in the tag `sensor`
   };
   explicit HttpPoller(Options options) : options_(std::move(options)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     DUNLIN_ASSIGN(const HttpLogin login, read_login());
+    if (options_.is_named_by_host) DUNLIN_TRY(recall_first_host(sink));
     const Waiter waiter(stop);
     const std::string& place = options_.url.host;  // the query may have a token
     SelfDefiningStreams streams;
@@ -84,6 +86,22 @@ class HttpPoller final : public Input {
   }
 
  private:
+  Result<void> recall_first_host(InputSink& sink) {
+    DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
+    host_file_ = home.memory.empty() ? "" : home.memory + ".host";
+    if (std::ifstream file(host_file_); file >> first_host_) host_file_.clear();
+    return {};
+  }
+
+  // Keeps the sensor's name when its address changes. The tag may go on with a channel.
+  void name_by_first_host(Reading& reading) const {
+    const std::string& host = options_.url.server.host;
+    for (NamedValue& value : reading.values) {
+      if (value.is_tag() && value.field.name == "sensor" && value.text.starts_with(host))
+        value.text.replace(0, host.size(), first_host_);
+    }
+  }
+
   Result<HttpLogin> read_login() const {
     HttpLogin login = options_.login;
     if (options_.password_file.empty()) return login;
@@ -129,11 +147,22 @@ class HttpPoller final : public Input {
 
   Result<void> take(std::string_view body, SelfDefiningStreams& streams, InputSink& sink) {
     Intake intake(options_.format, options_.url.host, streams, sink);
+    if (!first_host_.empty())
+      intake.amend_with([this](Reading& each) { name_by_first_host(each); });
     DUNLIN_TRY(intake.take_message(body, sink.now()));
+    // The source keeps its list, so the input can wait for the zone.
+    if (intake.had_local_list()) return Error{Errc::config, kZoneQuestion, kNeedsZone};
+    if (!host_file_.empty() && intake.parsed().ok()) {
+      const Result<void> saved =
+          security::write_private_file(std::exchange(host_file_, ""), options_.url.server.host);
+      if (!saved.ok()) sink.report(options_.url.host, saved.error());
+    }
     return streams.flush(sink);
   }
 
   const Options options_;
+  std::string first_host_;   // at which an earlier run has found the sensor
+  std::string host_file_;    // is empty once it has a host
   bool uses_basic_ = false;  // the server has accepted a Basic login in this run
 };
 
@@ -188,6 +217,7 @@ Result<std::unique_ptr<Input>> make_http_poller_input(config::Table& table) {
   if (options.timeout < 10ms || options.timeout > 60s)
     table.reject("timeout", "should be within 10ms to 60s");
   const std::string sensor = preset_sensor(table, options.url.server.host);
+  options.is_named_by_host = !sensor.empty() && !table.has("id");
   options.format = InputFormat::from(table, format_key(table), "http_poller",
                                      DataFormat::Source::messages, sensor);
   return {std::make_unique<HttpPoller>(std::move(options))};

@@ -15,6 +15,7 @@
 #include "common/base/os/stop_event.h"
 #include "common/inputs/cleaning/recent_messages.h"
 #include "common/inputs/schedule.h"
+#include "common/inputs/sources/senders.h"
 
 namespace dunlin::inputs {
 
@@ -28,14 +29,15 @@ union Address {
 
   bool is_v6() const { return any.sa_family == AF_INET6; }
   socklen_t size() const { return is_v6() ? sizeof v6 : sizeof v4; }
+  std::string host() const {
+    char text[INET6_ADDRSTRLEN] = "?";
+    is_v6() ? inet_ntop(AF_INET6, &v6.sin6_addr, text, sizeof text)
+            : inet_ntop(AF_INET, &v4.sin_addr, text, sizeof text);
+    return text;
+  }
   std::string text() const {
-    char host[INET6_ADDRSTRLEN] = "?";
-    if (is_v6()) {
-      inet_ntop(AF_INET6, &v6.sin6_addr, host, sizeof host);
-      return "[" + std::string(host) + "]:" + std::to_string(ntohs(v6.sin6_port));
-    }
-    inet_ntop(AF_INET, &v4.sin_addr, host, sizeof host);
-    return std::string(host) + ":" + std::to_string(ntohs(v4.sin_port));
+    if (is_v6()) return "[" + host() + "]:" + std::to_string(ntohs(v6.sin6_port));
+    return host() + ":" + std::to_string(ntohs(v4.sin_port));
   }
 };
 
@@ -68,6 +70,8 @@ class UdpInput final : public Input {
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     DUNLIN_ASSIGN(const FileDescriptor socket, open());
+    DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
+    Senders senders(home);
     SelfDefiningStreams streams;
     drops_seen_ = 0;
     const StopEvent event(stop);
@@ -79,7 +83,7 @@ class UdpInput final : public Input {
       }
       bool more = waits[0].revents != 0;
       while (more && state.ok() && !stop.stop_requested()) {
-        const Result<bool> received = receive(socket.get(), streams, sink);
+        const Result<bool> received = receive(socket.get(), senders, streams, sink);
         more = received.ok() && received.value();
         if (!received.ok()) state = received.error();
       }
@@ -109,7 +113,8 @@ class UdpInput final : public Input {
   }
 
   // Receives one datagram. Returns false if none is waiting.
-  Result<bool> receive(int socket, SelfDefiningStreams& streams, InputSink& sink) {
+  Result<bool> receive(int socket, Senders& senders, SelfDefiningStreams& streams,
+                       InputSink& sink) {
     Address sender{};
     iovec into{buffer_.data(), buffer_.size()};
     alignas(cmsghdr) char control[CMSG_SPACE(sizeof(std::uint32_t))];
@@ -135,7 +140,8 @@ class UdpInput final : public Input {
       return recent_.note({sender.text(), payload, arrival.time_us}, timed) !=
              RecentMessages::Kind::redelivered;
     });
-    DUNLIN_TRY(intake.take_message(payload, arrival));
+    const auto add = [&] { return intake.take_message(payload, arrival); };
+    DUNLIN_TRY(senders.separate(streams, sender.host(), arrival.time_us, add));
     DUNLIN_TRY(streams.flush(sink));
     return true;
   }

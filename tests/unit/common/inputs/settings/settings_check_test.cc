@@ -73,24 +73,10 @@ TEST(SettingsCheck, RefusesAnInputThatRepeatsAnother) {
   }
 }
 
-TEST(SettingsCheck, RefusesASecondMeterInTheSameSeries) {
-  const std::string first = "input.roof={type = 'http_poller', url = 'http://a/'}\n";
-  const auto second = [](const std::string& keys) {
-    return "input.shed={type = 'http_poller', url = 'http://b/'" + keys + "}\n";
-  };
-  const KnownDevice device{.settings = fleet::settings_from(first)};
-  EXPECT_THAT(refusal_by(device, second("")), testing::HasSubstr("roof and shed would mix"));
-  EXPECT_EQ(refusal_by(device, second(", stream = 'shed'")), "");
-  EXPECT_EQ(refusal_by(device, second(", fixed_tags.place = 'shed'")), "");
-  EXPECT_EQ(refusal_by(device, first), "");
-
-  const auto meter = [](const std::string& name, const std::string& field) {
-    return "input." + name + "={type = 'mqtt', url = 'mqtt://a', topics = ['" + name +
-           "'], stream = 'meter', fields.value = '" + field + "'}\n";
-  };
-  const KnownDevice home{.settings = fleet::settings_from(meter("a", "power:double:W"))};
-  EXPECT_THAT(refusal_by(home, meter("b", "power")), testing::HasSubstr("would mix"));
-  EXPECT_EQ(refusal_by(home, meter("b", "energy")), "");
+TEST(SettingsCheck, AcceptsASecondMeterInTheSameStream) {
+  const KnownDevice device{
+      .settings = fleet::settings_from("input.roof={type = 'http_poller', url = 'http://a/'}\n")};
+  EXPECT_EQ(refusal_by(device, "input.shed={type = 'http_poller', url = 'http://b/'}\n"), "");
 }
 
 TEST(SettingsCheck, ADefinitionShowsSingleSettingsWithTheirTypesAndNoPreset) {
