@@ -112,13 +112,13 @@ std::set<std::size_t> WrittenPoints::repeats(std::span<const std::string> paths,
   for (const std::string& path : paths) files.push_back(&learn(path, tags));
 
   std::map<std::pair<std::int64_t, std::uint64_t>, PointWrites> doubtful;  // by time and series
-  std::unordered_map<std::uint64_t, TimeSpan> in_batch;
+  std::unordered_map<std::uint64_t, dunlin::TimeSpan> in_batch;
   for (const PointLine& line : points) {
     const auto may_have = [&line](const File* file) {
       const auto times = file->series.find(line.series);
       return times != file->series.end() && times->second.contains(line.time);
     };
-    TimeSpan& earlier = in_batch[line.series];
+    dunlin::TimeSpan& earlier = in_batch[line.series];
     if (earlier.contains(line.time) || std::ranges::any_of(files, may_have))
       doubtful.try_emplace({line.time, line.series});
     earlier.extend({line.time, line.time});

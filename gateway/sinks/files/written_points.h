@@ -37,12 +37,12 @@ class WrittenPoints {
  private:
   struct Part {
     update::Range bytes;
-    TimeSpan times = {};  // as in PointLine
+    dunlin::TimeSpan times = {};  // as in PointLine
   };
   struct File {
     std::uint64_t size = 0;
     std::vector<Part> parts = {};
-    std::unordered_map<std::uint64_t, TimeSpan> series = {};
+    std::unordered_map<std::uint64_t, dunlin::TimeSpan> series = {};
   };
   using OnLine = std::function<void(update::Range member, const PointLine&)>;
 
