@@ -326,7 +326,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi
        "/v1/sql",
        read_own,
        sql,
-       {"format", "completeness", "original", "reason", "dry_run", "limit", "write",
+       {"format", "completeness", "original", "reason", "dry_run", "limit", "write", "saved",
         "transaction"}},
       {"POST", "/v1/export", read_own, std::bind_front(&Queries::export_page, &queries)},
       {"GET", "/v1/fields", read_own, std::bind_front(&Queries::fields, &queries), {"node"}},

@@ -5,7 +5,7 @@
 //
 //   1. Catch up with tables.db: its views, the replaced devices, the labels and the corrections.
 //   2. Begin a read transaction, and reload the catalog until it matches that snapshot.
-//   3. Compile the statement, check its names, and convert the times in it.
+//   3. Compile the statement, check its names, and rewrite it for times and words.
 //   4. Run it within its limits, and end the transaction.
 //
 // A cached statement reads only replicated tables, so it needs only the views and the last step.
@@ -35,6 +35,7 @@
 #include "common/query/computed.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/column_types.h"
+#include "common/query/sql/device_check.h"
 #include "common/query/sql/labels_table.h"
 #include "common/query/sql/latest_table.h"
 #include "common/query/sql/samples_table.h"
@@ -43,6 +44,7 @@
 #include "common/query/sql/statement.h"
 #include "common/query/sql/table_function.h"
 #include "common/query/sql/time_rewrite.h"
+#include "common/query/sql/word_rewrite.h"
 #include "common/series/metadata.h"
 #include "common/series/scan/scan_cache.h"
 #include "common/series/shared_for_file.h"
@@ -217,6 +219,19 @@ bool spells_times(std::span<const Value> parameters) {
     if (text != nullptr && spells_time(*text)) return true;
   }
   return false;
+}
+
+// Returns the texts among the literals and parameters of a statement.
+std::vector<std::string> constant_texts(const SqlOutline& outline,
+                                        std::span<const Value> parameters) {
+  std::vector<std::string> texts;
+  for (const storage::Word& word : outline.words) {
+    if (outline.sql[word.begin] == '\'') texts.push_back(name_in(outline.sql, word));
+  }
+  for (const Value& parameter : parameters) {
+    if (const auto* const text = std::get_if<std::string>(&parameter)) texts.push_back(*text);
+  }
+  return texts;
 }
 
 // ---- parameters and results ----
@@ -410,13 +425,15 @@ struct Reader::Impl {
   Result<Prepared> prepare(std::string sql, std::span<const Value> parameters);
   Result<storage::Statement> compile_noting_reads(const std::string& sql, ReadColumns& reads);
   bool hides_tables(const std::string& sql) const;
-  SqlOutline outline_of(const std::string& sql) const;
+  SqlOutline outline_of(const std::string& sql, const RewrittenSql& rewritten = {}) const;
   bool has_stream(const std::string& name) const {
     return catalog->tables().contains("stream_" + name) || computed.formulas().contains(name);
   }
   std::string prefer_streams(std::string sql);
   Result<void> check_names(const SqlOutline& outline);
   Result<void> check_streams(const SqlOutline& outline, bool compiles);
+  Result<void> add_word_rewrite(const SqlOutline& outline, Operands& operands,
+                                const Prepared& prepared, RewrittenSql& rewritten);
   Result<void> apply_rewrite(const RewrittenSql& rewritten, std::string& sql, Prepared& prepared);
   Result<void> replace_views(const std::map<std::string, std::string>& texts);
   void read_only_the_ends(const std::string& sql, Prepared& prepared);
@@ -441,6 +458,7 @@ struct Reader::Impl {
   std::stop_token stop;
   RowSink* sink = nullptr;   // set during stream_rows()
   ColumnTypes column_types;  // they stay until the next statement
+  ShownWords shown_words;
 
   // The catalog, and the state of log.db that it shows.
   std::unique_ptr<const Catalog> catalog;
@@ -505,13 +523,14 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
   for (const AggregateType& type : aggregate_types()) {
     if (type.input == AggregateType::Input::numbers) rules.functions.push_back(type.name);
   }
-  rules.functions.insert(rules.functions.end(), {"first", "last", "mean"});
+  rules.functions.insert(rules.functions.end(), {"first", "last", "mean", kSkipWord});
   DUNLIN_ASSIGN(db, Sandbox::enter(std::move(file), std::move(rules)));
 
   context.db = &db;
   context.metadata = &metadata;
   context.labels = &labels;
   context.computed = &computed;
+  context.words = &shown_words;
   context.expired = [this] { return expired(); };
   DUNLIN_TRY(register_device_collation(context));
   DUNLIN_TRY(register_samples(context));
@@ -519,6 +538,7 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
   DUNLIN_TRY(register_latest(context));
   DUNLIN_TRY(register_device_labels(context));
   DUNLIN_TRY(register_series_functions(context));
+  DUNLIN_TRY(register_skip_word(context));
   DUNLIN_TRY(register_time_functions(db));
   DUNLIN_TRY(register_replacements(db, replacements));
 
@@ -955,8 +975,8 @@ Result<void> Reader::Impl::register_named(const std::string& sql,
 
 // ---- step 3: compile ----
 
-// Compiles a user's statement with the conversions that its times need. Refuses it if SQLite would
-// answer another question than it asks.
+// Compiles a user's statement with the conversions that its times and words need. Refuses it if
+// SQLite would answer another question than it asks.
 Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
                                                      std::span<const Value> parameters) {
   ReadColumns reads;
@@ -983,11 +1003,24 @@ Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
   for (int i = 0; i < sqlite3_column_count(prepared.statement.raw()); ++i)
     prepared.columns.emplace_back(sqlite3_column_name(prepared.statement.raw(), i));
 
-  Operands operands(outline, parameters, column_finder(context, reads));
-  DUNLIN_ASSIGN(const RewrittenSql rewritten,
+  const FindColumn find = column_finder(context, reads, constant_texts(outline, parameters));
+  Operands operands(outline, parameters, find);
+  const auto is_device = [this](const std::string& name) {
+    return !catalog->logs_of_device(catalog->present_name(name)).empty();
+  };
+  DUNLIN_TRY(check_device_names(outline, operands, is_device, &context.read_set, runs_saved_sql));
+  DUNLIN_ASSIGN(RewrittenSql rewritten,
                 rewrite_times(outline, operands, &context.read_set, runs_saved_sql));
   prepared.types = result_types(outline, operands, prepared.columns);
   if (rewritten.has_times) access.beyond_tables = true;  // keeps the statement out of the cache
+  if (rewritten.statement.empty() && rewritten.views.empty()) {
+    DUNLIN_TRY(add_word_rewrite(outline, operands, prepared, rewritten));
+  } else {
+    // A sort key is repeated with its conversions, so the words come second.
+    const SqlOutline converted = outline_of(sql, rewritten);
+    Operands of_converted(converted, parameters, find);
+    DUNLIN_TRY(add_word_rewrite(converted, of_converted, prepared, rewritten));
+  }
   DUNLIN_TRY(apply_rewrite(rewritten, sql, prepared));
 
   read_only_the_ends(sql, prepared);
@@ -1022,8 +1055,12 @@ bool Reader::Impl::hides_tables(const std::string& sql) const {
   return false;
 }
 
-SqlOutline Reader::Impl::outline_of(const std::string& sql) const {
-  return outline_with_views(sql, [this](const std::string& name) {
+// Takes the texts of `rewritten` in place of the original ones.
+SqlOutline Reader::Impl::outline_of(const std::string& sql, const RewrittenSql& rewritten) const {
+  const std::string& text = rewritten.statement.empty() ? sql : rewritten.statement;
+  return outline_with_views(text, [&](const std::string& name) -> const std::string* {
+    if (const auto changed = rewritten.views.find(name); changed != rewritten.views.end())
+      return &changed->second;
     const auto view = views.find(name);
     return view == views.end() ? nullptr : &view->second;
   });
@@ -1074,7 +1111,21 @@ Result<void> Reader::Impl::check_streams(const SqlOutline& outline, bool compile
   return check_case(outline, *catalog, is_ordinary);
 }
 
-// Compiles a statement again if rewrite_times() has changed it or one of its views. Updates `sql`.
+// Chooses the words that the tables show, and adds the changes for them to `rewritten`.
+Result<void> Reader::Impl::add_word_rewrite(const SqlOutline& outline, Operands& operands,
+                                            const Prepared& prepared, RewrittenSql& rewritten) {
+  shown_words.start({});
+  if (!access.beyond_tables) return {};
+  DUNLIN_ASSIGN(RewrittenWords words, rewrite_words(outline, operands, prepared.columns));
+  // Unknown operands may lack their skip_word().
+  if (operands.too_deep()) return {Errc::invalid_argument, "the statement is nested too deeply"};
+  shown_words.start(std::move(words.shown));
+  if (!words.sql.statement.empty()) rewritten.statement = std::move(words.sql.statement);
+  for (auto& [name, text] : words.sql.views) rewritten.views[name] = std::move(text);
+  return {};
+}
+
+// Compiles a statement again if a rewrite has changed it or one of its views. Updates `sql`.
 Result<void> Reader::Impl::apply_rewrite(const RewrittenSql& rewritten, std::string& sql,
                                          Prepared& prepared) {
   if (rewritten.statement.empty() && rewritten.views.empty()) return {};
@@ -1333,8 +1384,8 @@ Result<void> Reader::show_originals(bool shown) {
   return {};
 }
 
-void Reader::run_saved_sql() {
-  impl_->runs_saved_sql = true;
+void Reader::run_saved_sql(bool saved) {
+  impl_->runs_saved_sql = saved;
 }
 
 void Reader::limit_series(std::size_t series_max) {

@@ -112,8 +112,9 @@ class Reader {
   // `untrusted` if the reader is limited to some devices.
   Result<void> show_originals(bool shown);
 
-  // Makes later statements only warn of what rewrite_times() does not list, as views do.
-  void run_saved_sql();
+  // Makes later statements keep their meaning, as views do, where others are refused: see
+  // rewrite_times() and check_device_names().
+  void run_saved_sql(bool saved = true);
 
   // Lets later questions by series ask these archives. Their time does not count against a query.
   void use_archives(std::vector<Archive> archives);

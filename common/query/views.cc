@@ -6,6 +6,7 @@
 
 #include "common/base/text/text.h"
 #include "common/query/computed.h"
+#include "common/query/sql/shown_words.h"
 #include "common/series/metadata.h"
 #include "common/series/snapshot.h"
 #include "common/storage/sandbox/sql_words.h"
@@ -22,6 +23,11 @@ std::string source_of_view(const View& view) {
   return " FROM temp." + double_quoted(view.name);
 }
 
+// The fields of a view are numbers, so they leave out the words of the streams that it reads.
+std::string without_words(const std::string& column) {
+  return std::string(kSkipWord) + "(" + double_quoted(column) + ")";
+}
+
 View view_in(const SqlValues& row) {
   const std::string& definition = std::get<std::string>(row[1]);
   std::optional<storage::Word> word = storage::next_word(definition);
@@ -34,14 +40,19 @@ View view_in(const SqlValues& row) {
 // Sorts the columns into fields and tags. Returns false unless the view has a column `time` with
 // timestamps, as a stream has.
 Result<bool> read_view_columns(Reader& reader, View& view) {
-  const std::string all = "SELECT *" + source_of_view(view);
-  DUNLIN_ASSIGN(const Table empty, reader.query(all + " LIMIT 0"));
+  DUNLIN_ASSIGN(const Table empty, reader.query("SELECT *" + source_of_view(view) + " LIMIT 0"));
   ColumnTypes types = reader.column_types();
   if (std::ranges::count(empty.columns, "time", lower) == 0) return false;
   // Only its values tell the type of some expression. Without any, it counts as a number.
   if (std::ranges::count(types, "", &ColumnType::name) > 0) {
     const ReadSet asked = reader.read_set();
     const QueryLimits limits{.time_max = kViewSampleTime};
+    std::string all;
+    for (std::size_t i = 0; i < types.size(); ++i) {
+      all += i == 0 ? "SELECT " : ", ";
+      all += types[i].name.empty() ? without_words(empty.columns[i]) : "0";
+    }
+    all += source_of_view(view);
     // Try the last day first, because a view without a time filter may need a full scan.
     Result<Table> sample = reader.query(all + " WHERE time > now() - days(1) LIMIT 20", {}, limits);
     if (sample.ok() && sample->rows.empty()) sample = reader.query(all + " LIMIT 20", {}, limits);
@@ -284,7 +295,7 @@ Result<void> read_view(Reader& reader, const View& view, const Selector& selecto
   std::string sql = std::string("SELECT time, ") + (view.has_node ? "node" : "NULL") +
                     (view.has_device ? ", device" : ", NULL");
   for (const std::string& tag : view.tags) sql += ", CAST(" + double_quoted(tag) + " AS TEXT)";
-  for (const std::string& field : view.fields) sql += ", " + double_quoted(field);
+  for (const std::string& field : view.fields) sql += ", " + without_words(field);
   sql += source_of_view(view) +
          " WHERE time >= " + std::to_string(std::max(selector.time_min, -kAnyDistance));
   if (!is_open_end(selector.time_max)) sql += " AND time <= " + std::to_string(selector.time_max);

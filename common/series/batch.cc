@@ -94,7 +94,8 @@ void ValueColumn::append(const Datum& value) {
 }
 
 ValueColumn::Appended ValueColumn::append(const FieldColumn& cells, const Field& declared,
-                                          bool numeric, std::size_t begin, std::size_t end) {
+                                          bool numeric, std::size_t begin, std::size_t end,
+                                          const std::function<bool(std::string_view)>& keeps_word) {
   // In a decimal field, an integer cell is a mantissa. It can be copied as it is, unless it stands
   // for a long integer. That must become kInteger, because readers get decimals as doubles.
   const bool is_decimal = declared.type == FieldType::decimal;
@@ -123,7 +124,10 @@ ValueColumn::Appended ValueColumn::append(const FieldColumn& cells, const Field&
       bits_.push_back(cells.integer(row));
       types_.push_back(integer_type);
     } else {
-      append(exact_meaning_of(cells, row, declared, numeric));
+      const Datum value = exact_meaning_of(cells, row, declared, numeric);
+      const bool is_word = tag == CellTag::text && value.is_null();
+      append(is_word && keeps_word && keeps_word(cells.text(row)) ? Datum::of_text(cells.text(row))
+                                                                  : value);
     }
 
     if (types_.back() != kMissing) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <span>
 #include <tuple>
@@ -115,8 +116,9 @@ class ValueColumn {
     bool values = false;
     bool words = false;  // some texts count as missing
   };
+  // In a `numeric` field, a word is missing unless `keeps_word` is set and agrees.
   Appended append(const FieldColumn& cells, const Field& declared, bool numeric, std::size_t begin,
-                  std::size_t end);
+                  std::size_t end, const std::function<bool(std::string_view)>& keeps_word = {});
   void append(const ValueColumn& other, std::span<const std::uint32_t> rows);
   void append(const Datum& value);
   void append_missing(std::size_t count);

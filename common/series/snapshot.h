@@ -9,7 +9,8 @@
 
 namespace dunlin::query {
 class ComputedValues;
-}
+class ShownWords;
+}  // namespace dunlin::query
 
 namespace dunlin::series {
 
@@ -32,12 +33,14 @@ struct Snapshot {
   const Metadata* metadata = nullptr;         // null stands for no rows
   const DeviceLabels* labels = nullptr;       // never null in the snapshot of a Reader
   query::ComputedValues* computed = nullptr;  // only queries above the cursor use them
+  query::ShownWords* words = nullptr;         // never null while SQL runs
   // The names of all columns that the running SQL reads, if they are known.
   std::optional<std::set<std::string>> read_columns = {};
 
   // Returns whether the running SQL cannot tell the rows of different devices apart.
   bool hides_devices() const {
-    return read_columns && !read_columns->contains("device") && !read_columns->contains("node");
+    return read_columns && !read_columns->contains("device") && !read_columns->contains("node") &&
+           !read_columns->contains("_device");
   }
   Result<void> check_time() const {
     if (!expired()) return {};

@@ -299,6 +299,7 @@ paths:
         - {name: dry_run, in: query, description: Writes nothing., schema: {type: boolean}}
         - {name: limit, in: query, description: The most rows., schema: {type: integer}}
         - {name: write, in: query, description: "`true` runs any SQL as a write; `false` refuses writes.", schema: {type: boolean}}
+        - {name: saved, in: query, description: "Runs a query as a view would, where a new one is refused as ambiguous.", schema: {type: boolean}}
         - {name: transaction, in: query, description: Makes the request a step of this transaction; only on the node's socket., schema: {type: string}}
         - {name: Dunlin-Types, in: header, description: Puts the types before the rows., schema: {type: string, enum: [first]}}
         - {name: Dunlin-Values, in: header, description: Marks blobs and infinity., schema: {type: string, enum: [exact]}}

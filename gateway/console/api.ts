@@ -19,7 +19,8 @@ export interface Field {
   period?: string;  // a formula has one value for each such period, such as "1d"
 }
 // With `readOnly`, the node refuses a statement that writes. `range` gives :from and :to, in ms.
-interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean; range?: number[] }
+// A `saved` query keeps its meaning where the node would refuse a new one as ambiguous.
+interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean; saved?: boolean; range?: number[] }
 
 // An error response of the node.
 export class Refusal extends Error {
@@ -115,9 +116,9 @@ export const records = <Record>({ columns, rows }: Rows) => rows.map(row =>
 
 // Runs a statement. The caller must tell the user if the answer is `truncated`.
 export function anySql<Row = Value[]>(text: string, params: Value[] = [], options: Options = {}) {
-  const { limit = 10_000, signal, readOnly, range = [] } = options;
+  const { limit = 10_000, signal, readOnly, saved, range = [] } = options;
   const [from, to] = range.map(time => Math.round(time) * 1000);
-  const path = `v1/sql?limit=${limit}${readOnly ? "&write=false" : ""}`;
+  const path = `v1/sql?limit=${limit}${readOnly ? "&write=false" : ""}${saved ? "&saved=true" : ""}`;
   return request<Rows<Row> & { changed?: number; completeness?: { note: string } }>(
     "POST", path, JSON.stringify({ sql: text, params, from, to }), signal);
 }

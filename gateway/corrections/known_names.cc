@@ -8,6 +8,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/repeat_marks.h"
 #include "common/query/sql/case_check.h"
+#include "common/query/sql/device_check.h"
 #include "common/query/sql/statement.h"
 
 namespace dunlin::corrections {
@@ -82,6 +83,10 @@ void KnownNames::add_device(const Catalog& catalog, const Catalog::Log& log) {
 
 void KnownNames::add_table(const Catalog::Stream& table, bool prefixed) {
   tables_.push_back({table.name, table.columns});
+  for (const char* const name : {"device", "node"}) {
+    const std::optional<Operand::Namesake> found = namesake_in(table, prefixed, name);
+    if (found && (found->is_device_tag || !namesakes_.contains(name))) namesakes_[name] = *found;
+  }
   for (TableColumn& column : columns_of(table, prefixed)) {
     const auto [known, fresh] = columns_.try_emplace(lower(column.name), column);
     TableColumn& first = known->second;
@@ -111,6 +116,8 @@ std::optional<Operand> KnownNames::operand_named(const std::string& name) const 
   const TableColumn* const column = find(name);
   if (column == nullptr) return std::nullopt;
   if (column->kind == Correction::Column::Kind::time) return Operand::time_in("");
+  if (namesakes_.contains(name))
+    return Operand{.holds = Holds::text, .namesake = namesakes_.at(name)};
   if (column->type == "TEXT")
     return Operand{column->kind == Correction::Column::Kind::field ? Holds::text_field
                                                                    : Holds::text};
@@ -129,6 +136,8 @@ Result<void> KnownNames::rewrite_expression(std::string& sql) const {
   Operands operands(outline, {}, [this](const std::string& table, auto, const std::string& name) {
     return table.empty() ? operand_named(name) : std::nullopt;
   });
+  DUNLIN_TRY(check_device_names(outline, operands, std::bind_front(&KnownNames::has_device, this),
+                                nullptr, false));
   DUNLIN_ASSIGN(const RewrittenSql rewritten, rewrite_times(outline, operands, nullptr));
   sql = rewritten.statement.empty() ? outline.sql : rewritten.statement;
   return {};

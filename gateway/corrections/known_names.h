@@ -42,6 +42,7 @@ class KnownNames {
   std::optional<Operand> operand_named(const std::string& name) const;
 
   std::vector<Catalog::Stream> tables_;
+  std::map<std::string, Operand::Namesake> namesakes_;    // of `device` and `node`
   std::map<std::string, TableColumn> columns_;            // by their names in lower case
   std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id
   std::map<std::string, std::string> former_devices_;     // the present name for each former one

@@ -2,6 +2,7 @@
 
 #include "common/base/text/text.h"
 #include "common/core/log/points.h"
+#include "common/query/sql/device_check.h"
 #include "gateway/influxql/measurement.h"
 
 namespace dunlin::influxql {
@@ -12,6 +13,12 @@ using series::Correction;
 
 Error only_tags() {
   return invalid("a deletion can only compare tags with texts or regular expressions");
+}
+
+// Returns the column of the device that has stored a reading. A tag may make `device` ambiguous.
+std::string author_in_sql(const Measurement& measurement) {
+  const series::Catalog::Stream& table = *measurement.stream().table;
+  return query::namesake_in(table, false, "device") ? query::device_column_of(table) : "device";
 }
 
 // Returns in SQL what SeriesTags shows for a stream's own tag `device` or `device_name`.
@@ -29,19 +36,20 @@ Result<std::string> device_tag_in_sql(const std::string& key, const Measurement&
     return true;
   }));
   const std::string column = double_quoted(series::Catalog::tag_column(key));
-  const std::string plain = "coalesce(" + column + (shows_author ? ", device)" : ", '')");
+  const std::string author = author_in_sql(measurement);
+  const std::string plain = "coalesce(" + column + ", " + (shows_author ? author : "''") + ")";
   if (others.empty()) return plain;
   std::string list;
   for (const std::string& each : others) list += (list.empty() ? "" : ", ") + single_quoted(each);
-  return "(CASE WHEN " + column + " IN (" + list + ") AND " + column +
-         " <> device THEN device || '/' || " + column + " ELSE " + plain + " END)";
+  return "(CASE WHEN " + column + " IN (" + list + ") AND " + column + " <> " + author + " THEN " +
+         author + " || '/' || " + column + " ELSE " + plain + " END)";
 }
 
 // Returns the text of a tag in SQL. As in InfluxQL, a missing tag is an empty text.
 Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement) {
   if (name.kind != Expr::Kind::name) return only_tags();
   if (name.text == kDeviceTag && (name.cast == Cast::none || name.cast == Cast::tag))
-    return std::string("device");
+    return author_in_sql(measurement);
   if (name.text == kLabelTag)
     return invalid("a deletion cannot select by _label, because labels change; use _device");
   const auto& columns = measurement.stream().columns;
@@ -61,7 +69,7 @@ Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement)
   };
   if (known && column->is_tag && std::ranges::any_of(columns, is_twin))
     return invalid("a deletion cannot select by a tag if another key differs from it only in case");
-  if (!known || !column->is_tag) return std::string(of_device ? "device" : "''");
+  if (!known || !column->is_tag) return of_device ? author_in_sql(measurement) : "''";
   if (of_device) return device_tag_in_sql(name.text, measurement);
   return "coalesce(" + double_quoted(series::Catalog::tag_column(name.text)) + ", '')";
 }

@@ -300,6 +300,30 @@ std::set<Type> Measurement::types_of(std::size_t column) const {
   return types;
 }
 
+bool Measurement::shows_words(std::size_t column) const {
+  const auto [known, fresh] = shows_words_.try_emplace(column, false);
+  if (!fresh || !has_points()) return known->second;
+  const Measurement everywhere(*session_, *stream_, name_, std::nullopt, true);
+  const Slots slots{{stream_, {column}}};
+  const auto label = [this](const series::SeriesName&, const SeriesTags& tags) {
+    return std::string(is_in_database(tags.value(kDatabaseTag)) ? "own" : "other");
+  };
+  // This search covers all times and databases, so its warnings are not those of the answer.
+  series::ReadSet asked = session_->context.read_set;
+  series::SeriesCursor cursor(session_->context, everywhere.request({}, nullptr, slots, label),
+                              slots.fields,
+                              {.order = series::SeriesCursor::Order::latest, .joined = true});
+  std::set<std::string> with_numbers;
+  // After an error, words show rather than vanish. A timeout also ends the scan that has asked.
+  while (cursor.next_group().value_or(false)) {
+    const series::Series& series = *cursor.group().front();
+    if (!cursor.latest(series).empty()) with_numbers.insert(series.label);
+  }
+  session_->context.read_set = std::move(asked);
+  known->second = !with_numbers.contains("own") || with_numbers.contains("other");
+  return known->second;
+}
+
 Datum Measurement::datum_of(const series::Value& value, std::size_t column) const {
   const auto* integer = std::get_if<std::int64_t>(&value);
   if (integer == nullptr) return Datum::of(value);

@@ -97,6 +97,10 @@ class Measurement {
   Result<std::map<std::string, Type>> field_keys() const;
   // Returns whether another node than the answering one has readings in this measurement.
   Result<bool> shows_device() const;
+  // Returns whether the words among the numbers of a column are values here. All databases share
+  // its type, so words are missing only if this database alone has numbers. The first call
+  // searches.
+  bool shows_words(std::size_t column) const;
   // Converts a value that a scan has found in a column.
   Datum datum_of(const series::Value& value, std::size_t column) const;
 
@@ -116,6 +120,7 @@ class Measurement {
   std::optional<std::string> database_;
   bool all_policies_;
   mutable std::optional<bool> shared_;
+  mutable std::map<std::size_t, bool> shows_words_;  // by column
   // The node, device and tags of each series, if preload_series() had room for them all.
   mutable std::optional<std::set<std::array<std::string, 3>>> preloaded_;
   mutable std::vector<std::size_t> columns_by_name_;  // empty until column_named() needs it

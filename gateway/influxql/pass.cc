@@ -358,6 +358,9 @@ Result<void> Pass::start() {
       range_, condition_ ? &*condition_ : nullptr, slots_,
       [this](const auto&, const SeriesTags& tags) { return selection_.scope.label_of(tags); });
   request.reversed = selection_.scope.reversed;
+  slots_.fields.shows_words = [this](std::size_t field) {
+    return selection_.measurement->shows_words(slots_.fields.columns[field]);
+  };
   series::Snapshot& context = selection_.session.context;
   if (mode_ == Mode::totals) {
     request.bucket = plan.buckets.bucket;

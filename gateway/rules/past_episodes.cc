@@ -204,6 +204,7 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
   TestedRule rule{request.parameter("condition").value_or("")};
   if (name) {
     DUNLIN_ASSIGN(rule, stored_rule(controller_, *name));
+    reader.run_saved_sql();
   } else {
     DUNLIN_ASSIGN(rule.condition, rules::condition_to_save(reader, rule.condition));
   }

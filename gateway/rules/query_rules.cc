@@ -59,14 +59,18 @@ struct AlertRow {
       no_data = cell;
     } else if (const auto* const text = std::get_if<std::string>(&cell)) {
       if (role == "tags" && add_tags(*text)) return;
+      // A word among numbers must not make another alert of its series.
+      if (type.name == "double" || type.name == "int64") return add_value(name, *text);
       (role == "node" ? node : role == "device" ? device : tags[name]) = *text;
     } else if (whole != nullptr || real != nullptr) {
-      values +=
-          (values.empty() ? "" : ", ") + (role == "value" ? "" : name + " = ") +
-          (real != nullptr       ? short_number(*real)
-           : type.name == "time" ? utc_second_text(std::clamp<UtcMicros>(*whole, 0, kLatestUtc))
-                                 : std::to_string(*whole));
+      add_value(name, real != nullptr ? short_number(*real)
+                      : type.name == "time"
+                          ? utc_second_text(std::clamp<UtcMicros>(*whole, 0, kLatestUtc))
+                          : std::to_string(*whole));
     }
+  }
+  void add_value(const std::string& name, const std::string& text) {
+    values += (values.empty() ? "" : ", ") + (lower(name) == "value" ? "" : name + " = ") + text;
   }
   // Takes the column `tags` of latest(), series() and samples.
   bool add_tags(const std::string& text) {

@@ -146,9 +146,11 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     if (!refreshed.ok()) return http::problem(refreshed.error());
   }
   const std::optional<std::string> limit = request.parameter("limit");
+  const bool saved = request.parameter("saved") == "true";
   if (!limit) {
     return stream(request, QueryPool::Kind::other,
-                  [read = *sql](query::Reader& reader, ResultStream& out) {
+                  [read = *sql, saved](query::Reader& reader, ResultStream& out) {
+                    reader.run_saved_sql(saved);
                     return reader.stream_rows(read.sql, read.values, out.rows());
                   });
   }
@@ -160,12 +162,13 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
   const bool always = request.parameter("completeness") == "always";
   return pool_.submit(QueryPool::Kind::other,
                       [this, always, originals = wants_originals(request), read = *sql, rows_max,
-                       types = place_of_types(request)](query::Reader& reader, http::Deferred& out,
-                                                        const std::stop_token& stop) {
+                       saved, types = place_of_types(request)](
+                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
                         ResultStream result(query::RowWriter::Format::json, out, stop);
                         if (const auto shown = reader.show_originals(originals); !shown.ok())
                           return result.finish(shown);
                         result.set_completeness(begin_assessment(reader, always));
+                        reader.run_saved_sql(saved);
                         const Result<query::Table> table =
                             reader.query(read.sql, read.values, {.rows_max = rows_max});
                         if (!table.ok()) return result.finish(table.error());

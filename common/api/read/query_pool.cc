@@ -283,6 +283,7 @@ void QueryPool::run(Worker& worker) {
   const std::stop_callback pool_closes(closing_.get_token(), end_query);
   worker.reader->stop_at(stop.get_token());
   (void)worker.reader->show_originals(false);
+  worker.reader->run_saved_sql(false);
   try {
     const RequestBudget::Scope scope(worker.job->budget);
     worker.job->work(*worker.reader, out, stop.get_token());

@@ -4,6 +4,7 @@
 
 #include "common/base/text/text.h"
 #include "common/query/computed.h"
+#include "common/query/sql/device_check.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/metadata.h"
 
@@ -44,7 +45,7 @@ class FieldTypes {
     const std::set<FieldType>& types = found->second.types;
     const bool has_texts = types.contains(FieldType::text),
                has_tags = types.contains(FieldType::tag);
-    // A word among numbers is missing, unless the query asks for the stored values.
+    // A word among numbers does not change the type, unless the query asks for the stored values.
     const bool numeric = !has_tags && *types.begin() <= FieldType::decimal;
     std::string name = numeric ? "double" : "";
     if (types.size() == 1 && !types.contains(FieldType::decimal))
@@ -149,7 +150,8 @@ std::optional<Operand> time_column(const std::string& table, std::span<const Ope
 
 class ColumnFinder {
  public:
-  ColumnFinder(Snapshot& context, const ReadColumns& reads) : context_(context) {
+  ColumnFinder(Snapshot& context, const ReadColumns& reads, std::vector<std::string> texts)
+      : context_(context), texts_(std::move(texts)) {
     for (const auto& [schema, table, name] : reads) {
       if (schema != "temp" || table == "nodes") reads_[{lower(table), lower(name)}] = schema;
     }
@@ -157,10 +159,10 @@ class ColumnFinder {
 
   std::optional<Operand> operator()(const std::string& table, std::span<const Operand> arguments,
                                     const std::string& name) {
-    // SQLite's authorizer does not report the columns of USING, so look for `time` in any case.
+    // SQLite's authorizer does not report the columns of USING, so look for these in any case.
     const auto read = reads_.find({table, name});
     const bool is_read = read != reads_.end();
-    if (!is_read && name != "time") return std::nullopt;
+    if (!is_read && name != "time" && name != "device") return std::nullopt;
     sqlite3* const db = context_.db->raw();
     if (auto stored = stored_column(db, is_read ? read->second.c_str() : nullptr, table, name))
       return stored;
@@ -184,8 +186,13 @@ class ColumnFinder {
       return time;
     }
     if (!is_function) return of_stream(table, *stream, arguments, name);
-    if (is_among(name, {"node", "device", "stream", "field", "tags", "epoch"}))
-      return of_declared("text");
+    if (is_among(name, {"node", "device"})) return of_author(name);
+    if (is_among(name, {"stream", "field", "tags", "epoch"})) return of_declared("text");
+    // Both tables have 'stored' as their last argument.
+    if (name == "value" && table == "samples" && arguments.empty())
+      return Operand{.words = {kSamplesSource}};
+    if (name == "value" && table == "latest" && arguments.size() < 3)
+      return Operand{.words = {kLatestSource}};
     if (is_among(name, {"seq", "row", "count"})) return of_declared("integer");
     if (name == "ongoing") return Operand{Holds::number, {"bool"}};
     if (name == "seconds") return Operand{Holds::number, {"double", "s"}};
@@ -197,6 +204,21 @@ class ColumnFinder {
     FieldTypes types;
     std::map<std::string, TableColumn> columns;  // by their names in lower case
   };
+
+  // Describes the column `device` or `node` of `samples` or a function.
+  Operand of_author(const std::string& name) const {
+    Operand author = of_declared("text");
+    const auto& streams = context_.catalog->streams();
+    const auto is_namesake = [&name](const Catalog::Column& each) {
+      return each.is_tag && each.declared == name;
+    };
+    for (const std::string& text : texts_) {
+      const auto stream = streams.find(text);
+      if (stream != streams.end() && std::ranges::any_of(stream->second.columns, is_namesake))
+        author.namesake = {"tags ->> '" + name + "'", name == "node" ? "device" : "node"};
+    }
+    return author;
+  }
 
   Operand of_stream(const std::string& table, const Catalog::Stream& stream,
                     std::span<const Operand> arguments, const std::string& name) {
@@ -212,32 +234,34 @@ class ColumnFinder {
     const TableColumn& column = found->second;
     if (column.kind != TableColumn::Kind::field) {
       Operand plain = of_declared(lower(column.type));
-      plain.hides_tag =
-          name == "device" && std::ranges::any_of(stream.columns, [](const auto& each) {
-            return each.is_tag && each.declared == "device";
-          });
+      if (name == "device" || name == "node")
+        plain.namesake = namesake_in(stream, table.starts_with("stream_"), name);
       return plain;
     }
     const std::string aggregate = aggregate_in(arguments);
-    if (aggregate == "?") return {};
+    if (aggregate == "?") return {.words = {column.declared}};
     const ColumnType type =
         column.one_name ? known.types.of(column.declared, aggregate) : ColumnType();
     // With arguments, a table shows aggregates in place of the texts.
     if (column.type == "TEXT")
       return {arguments.empty() ? Holds::text_field : Holds::unknown, type};
     const bool hides_words = aggregate != "stored" && is_among(type.name, {"double", "int64"});
-    return {hides_words ? Holds::number_field : Holds::unknown, type};
+    Operand field{hides_words ? Holds::number_field : Holds::unknown, type};
+    if (aggregate.empty()) field.words = {column.declared};
+    return field;
   }
 
   Snapshot& context_;
+  std::vector<std::string> texts_;
   std::map<std::pair<std::string, std::string>, std::string> reads_;  // the schema of each column
   std::map<std::string, StreamTable> streams_;
 };
 
 }  // namespace
 
-FindColumn column_finder(Snapshot& context, const ReadColumns& reads) {
-  return ColumnFinder(context, reads);
+FindColumn column_finder(Snapshot& context, const ReadColumns& reads,
+                         std::vector<std::string> texts) {
+  return ColumnFinder(context, reads, std::move(texts));
 }
 
 FindColumn shared_column_finder(sqlite3* db) {

@@ -12,8 +12,10 @@ namespace dunlin::query {
 // The schema, table and name of each column that a statement reads.
 using ReadColumns = std::set<std::array<std::string, 3>>;
 
-// Describes these columns. The result must not outlive the snapshot's transaction.
-FindColumn column_finder(Snapshot& context, const ReadColumns& reads);
+// Describes these columns. `texts` has the statement's constants, which may name the streams that
+// `samples` and the functions read. The result must not outlive the snapshot's transaction.
+FindColumn column_finder(Snapshot& context, const ReadColumns& reads,
+                         std::vector<std::string> texts);
 
 // Describes the columns of shared tables on their own connection, which must outlive the result. Of
 // the tables of readings, it knows only the times.

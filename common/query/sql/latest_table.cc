@@ -8,6 +8,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/query/computed.h"
 #include "common/query/sql/constraints.h"
+#include "common/query/sql/shown_words.h"
 #include "common/query/sql/table_function.h"
 #include "common/series/corrections/corrector.h"
 #include "common/series/warnings/hidden_columns.h"
@@ -113,6 +114,7 @@ Result<std::vector<LatestLine>> latest_lines(Snapshot& context, const SeriesRequ
     std::deque<SeriesCursor> cursors;
     for (ChosenFields& fields : some) {
       if (request.stored) fields.show_all_as_stored();
+      fields.shows_words = [](std::size_t) { return true; };
       cursors.emplace_back(context, request, fields,
                            SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
     }
@@ -121,6 +123,13 @@ Result<std::vector<LatestLine>> latest_lines(Snapshot& context, const SeriesRequ
       DUNLIN_TRY(add_latest(cursors.front(), {context, request, fields}, fields, lines));
       cursors.pop_front();
     }
+  }
+  for (LatestLine& line : lines) {
+    const Catalog::Column& column = line.stream->columns[line.column];
+    const auto* const word = std::get_if<std::string>(&line.value);
+    if (word != nullptr && !request.stored && column.has_numbers && !column.is_tag &&
+        !context.words->show(kLatestSource, *word))
+      line.value = {};
   }
   return lines;
 }

@@ -16,7 +16,8 @@ namespace dunlin::query {
 // JSON object. The stream '*' stands for all streams.
 //
 // Each field has its own newest value, because a sensor may report its fields in separate readings.
-// Readings without a UTC timestamp are ignored, and so are those that are dated ahead.
+// Readings without a UTC timestamp are ignored, and so are those that are dated ahead. A word
+// among numbers counts as a value, but is NULL unless Snapshot::words shows it.
 
 // Gives the newest values that are not dated ahead, such as this hour's price in a list that
 // reaches into tomorrow. A time is ahead if neither this machine's clock nor that of the reading's

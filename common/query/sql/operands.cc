@@ -118,6 +118,9 @@ Operand Operand::either(const Operand& a, const Operand& b) {
                    : second.is_time() && a.type.zone != b.type.zone ? kVaryingZone
                                                                     : first.type.zone;
   both.layout = common(a.layout, b.layout);
+  both.words = a.words;
+  both.words.insert(b.words.begin(), b.words.end());
+  both.namesake = a.namesake ? a.namesake : b.namesake;
   if (a.holds == b.holds) return both;
   both.holds = first.is_time()
                    ? (first.is_number() && second.is_number() ? Holds::time : Holds::time_or_text)
@@ -197,6 +200,44 @@ bool Operands::is_column(std::size_t first, std::size_t last) const {
          (last == first + 1 || sql_.is(last - 2, "."));
 }
 
+bool Operands::goes_on(std::size_t at) const {
+  return sql_.is_any(end(at), {"<", ">", "=", "!", "is", "in", "not", "and", "or", "between",
+                               "like", "glob", "regexp", "isnull", "notnull"});
+}
+
+bool Operands::begins_term(std::size_t at) const {
+  if (at == 0) return true;
+  if (sql_.is(at - 1, "from")) return sql_.is(at - 2, "distinct");
+  if (sql_.is(at - 1, "(") && sql_.is(at - 2, "over")) return false;
+  return sql_.is_any(at - 1,
+                     {"select", "distinct", "all",  "where", "having", "on",     "by",      "and",
+                      "or",     "not",      "is",   "like",  "glob",   "regexp", "between", "case",
+                      "when",   "then",     "else", ",",     "(",      "+",      "-",       "*",
+                      "/",      "%",        "&",    "|",     "~",      "<",      ">",       "="});
+}
+
+std::size_t Operands::column_end(std::size_t at) const {
+  if (!sql_.is_name(at) || !begins_term(at)) return at;
+  std::size_t name = at;
+  while (sql_.is(name + 1, ".") && sql_.is_name(name + 2)) name += 2;
+  const bool is_blob =
+      name + 1 < size_ && sql_.is(name, "x") && sql_.sql[sql_.words[name].end] == '\'';
+  if (is_blob || sql_.tables.contains(name) || sql_.is_any(name + 1, {"(", "."}) ||
+      (sql_.is(name, "current") && sql_.is(name + 1, "row")))
+    return at;
+  // Neither the name of a common table nor those of its columns are expressions.
+  for (const auto& [table, place] : sql_.subqueries) {
+    if (at == place || (at > place && sql_.is(place + 1, "(") && at < sql_.after[place + 1]))
+      return at;
+  }
+  return name + 1;
+}
+
+std::optional<std::size_t> Operands::implied_number(std::size_t at) const {
+  const auto found = implied_numbers_.find(at);
+  return found == implied_numbers_.end() ? std::nullopt : std::optional(found->second);
+}
+
 std::vector<std::size_t> Operands::items(std::size_t at) const {
   while (sql_.is_any(at, {"select", "distinct", "all"})) ++at;
   std::vector<std::size_t> found{at};
@@ -244,12 +285,12 @@ void Operands::read_parameters(std::span<const SqlValue> values) {
         sql_.is(at, "?") ? number_from<std::size_t>(name).value_or(highest + 1)
                          : named.emplace(sql_.words[at].text + name, highest + 1).first->second;
     highest = std::max(highest, number);
+    if (name.empty()) implied_numbers_[at] = number;
     parameters_[at] = number - 1 < values.size() ? constant_operand(values[number - 1]) : Operand();
     parameters_[at].type = {};  // a cached statement keeps its types for other values
   }
 }
 
-// Returns where the parts of a query begin: each SELECT, and the first item of each row of VALUES.
 const std::vector<std::size_t>& Operands::selects_of(std::size_t query) {
   const auto [known, fresh] = selects_.try_emplace(query);
   for (bool in_values = false; fresh && query < size_ && !sql_.is(query, ")");
@@ -273,6 +314,14 @@ const std::vector<Operands::Item>& Operands::results_of(std::size_t select) {
   return known->second;
 }
 
+const Operands::Item* Operands::sorted_result(std::size_t select, std::size_t at) {
+  if (!sql_.is_name(at) || goes_on(at) || (end(at) != at + 1 && !sql_.is(at + 1, "collate")))
+    return nullptr;
+  const std::vector<Item>& list = results_of(select);
+  const auto found = std::ranges::find(list, sql_.words[at].text, &Item::name);
+  return found == list.end() ? nullptr : &*found;
+}
+
 std::string Operands::name_of_item(std::size_t at) const {
   std::size_t last = end(at);
   if (last > at && sql_.is_name(last) && !sql_.is_any(last, {"isnull", "notnull"}))
@@ -290,11 +339,7 @@ std::string Operands::name_of_item(std::size_t at) const {
 // ---- expressions ----
 
 Operand Operands::item(std::size_t at) {
-  const std::size_t next = end(at);
-  const bool goes_on =
-      sql_.is_any(next, {"<", ">", "=", "!", "is", "in", "not", "and", "or", "between", "like",
-                         "glob", "regexp", "isnull", "notnull"});
-  return goes_on ? Operand{Holds::number, {"bool"}} : operand(at);
+  return goes_on(at) ? Operand{Holds::number, {"bool"}} : operand(at);
 }
 
 Operand Operands::between(std::size_t first, std::size_t last) {
@@ -464,6 +509,7 @@ Operand Operands::call(std::size_t at) {
   if (sql_.is_any(at, {"unixepoch", "julianday"})) return {Holds::seconds};
   if (sql_.is(at, "count")) return {Holds::number, {"int64"}};
   if (sql_.is(at, "time_text")) return {Holds::time_text, {"text"}};
+  if (sql_.is(at, "value_at")) return {.words = {kValueAtSource}};
   const std::vector<std::size_t> list = items(at + 2);
   if (sql_.is(at, "add_interval")) return Operand::time_in(zone_in(list, 3));
   if (sql_.is_any(at, {"time_bucket", "date_trunc"}) && list.size() > 1) {
@@ -477,11 +523,13 @@ Operand Operands::call(std::size_t at) {
       any = Operand::either(any, item(list[i]));
     // The texts in min() and max() become times.
     if (any.is_time() && sql_.is_any(at, {"min", "max"})) any.holds = Holds::time;
+    if (sql_.is_any(at, {"min", "max"})) any.words.clear();
     return any.varying();
   }
-  const Operand first = item(list[0]);
-  if (sql_.is_any(
-          at, {"nullif", "lag", "lead", "first", "last", "first_value", "last_value", "nth_value"}))
+  Operand first = item(list[0]);
+  if (sql_.is_any(at, {"first", "last", kSkipWord})) first.words.clear();
+  if (sql_.is_any(at, {"nullif", "lag", "lead", "first", "last", "first_value", "last_value",
+                       "nth_value", kSkipWord}))
     return first.varying();
   if (sql_.is_any(at, {"avg", "mean", "median", "percentile", "round", "abs", "floor", "ceil"})) {
     if (first.is_time()) return {Holds::time, first.type};
@@ -529,18 +577,37 @@ std::vector<Operand> Operands::joined(std::size_t at, const std::string& name) {
   return found;
 }
 
+// Returns the word by which a statement calls a table or a subquery, or else its first word.
+std::size_t Operands::alias_of(std::size_t source) const {
+  std::size_t alias =
+      sql_.after[sql_.is(source + 1, "(") && sql_.is_name(source) ? source + 1 : source];
+  if (sql_.is(alias, "as")) ++alias;
+  return sql_.is_name(alias) && !sql_.is_any(alias, {"full", "right", "window"}) ? alias : source;
+}
+
+std::string Operands::starred_table(std::size_t select, const std::string& name) {
+  // USING and NATURAL JOIN make one column of two.
+  const bool merges = std::ranges::any_of(sql_.words, [](const storage::Word& word) {
+    return word.text == "using" || word.text == "natural";
+  });
+  for (const Item& result : results_of(select)) {
+    if (result.name != "*" || !in_sources(select, result.table, name)) continue;
+    if (!result.table.empty() || merges) return result.table;
+    for (auto [each, last] = sources_.equal_range(select); each != last; ++each) {
+      const std::size_t alias = alias_of(each->second);
+      if (in_source(each->second, name)) return sql_.is_name(alias) ? sql_.words[alias].text : "";
+    }
+  }
+  return "";
+}
+
 // Looks a column up in the tables of a SELECT. `table` is "" for all of them.
 std::optional<Operand> Operands::in_sources(std::size_t select, const std::string& table,
                                             const std::string& name) {
   for (auto [each, last] = sources_.equal_range(select); each != last; ++each) {
     const std::size_t source = each->second;
-    std::size_t alias =
-        sql_.after[sql_.is(source + 1, "(") && sql_.is_name(source) ? source + 1 : source];
-    if (sql_.is(alias, "as")) ++alias;
-    const bool has_alias = sql_.is_name(alias) && !sql_.is_any(alias, {"full", "right", "window"});
     const bool is_new_row = source == sql_.target && table == "excluded";
-    if (!table.empty() && !is_new_row && table != sql_.words[has_alias ? alias : source].text)
-      continue;
+    if (!table.empty() && !is_new_row && table != sql_.words[alias_of(source)].text) continue;
     const auto [known, fresh] = known_columns_.try_emplace({source, name});
     too_deep_ = ++depth_ > kOperandDepthMax || too_deep_;
     if (fresh && !too_deep_) known->second = in_source(source, name);
@@ -576,13 +643,15 @@ std::optional<Operand> Operands::in_source(std::size_t source, const std::string
   const bool lists_names = sql_.is(definition + 1, "(");
   std::size_t query = lists_names ? sql_.after[definition + 1] : definition + 1;
   while (sql_.is_any(query, {"as", "not", "materialized", "("})) ++query;
-  if (!lists_names) return in_query(query, source, name);
-  const std::vector<std::size_t> names = items(definition + 2);
-  for (std::size_t i = 0; i < names.size(); ++i) {
+  std::optional<Operand> found = lists_names ? std::nullopt : in_query(query, source, name);
+  const std::vector<std::size_t> names =
+      lists_names ? items(definition + 2) : std::vector<std::size_t>();
+  for (std::size_t i = 0; i < names.size() && !found; ++i) {
     if (names[i] < size_ && sql_.words[names[i]].text == name)
-      return result_before(source, query, {i, ""});
+      found = result_before(source, query, {i, ""});
   }
-  return std::nullopt;
+  if (found && definition < sql_.statement) found->namesake.reset();  // a view has chosen
+  return found;
 }
 
 std::optional<Operand> Operands::in_query(std::size_t query, std::size_t user,
@@ -615,6 +684,8 @@ Operand Operands::result_before(std::size_t user, std::size_t query, const Place
       if (each->name == "*") found = in_sources(select, each->table, name);
       if (each->name == name) found = item(each->at);
     }
+    // A `*` may stand for any column.
+    if (!found && list.back().after_star) found = Operand{.words = {kAnySource}};
     any = Operand::either(any, found.value_or(Operand()));
   }
   return any;

@@ -5,6 +5,7 @@
 
 #include "common/query/row_sink.h"
 #include "common/query/series_names.h"
+#include "common/query/sql/shown_words.h"
 #include "common/query/sql/statement.h"
 
 namespace dunlin::query {
@@ -39,9 +40,16 @@ struct Operand {
   // The text that a date function makes, with 0 for each digit, such as "0000-00-00"; else "".
   std::string layout = {};
   bool is_first_time = false;  // it is the `time` of a table such as air('all')
-  bool hides_tag = false;      // it is the `device` of a stream that has a tag of this name
+  WordSources words = {};      // the sources whose words it may have; it may list too many
+  // Set for the `device` or `node` of a stream that has a tag or a field of this name.
+  struct Namesake {
+    std::string own, author;  // how to spell the stream's own, and the device of a reading
+    bool is_device_tag = false;
+  };
+  std::optional<Namesake> namesake = {};
 
-  Operand varying() const { return {holds, type, {}, false, layout}; }  // for any such value
+  // Returns what holds for any such value.
+  Operand varying() const { return {holds, type, {}, false, layout, false, words}; }
   bool is_time() const { return holds == Holds::time || holds == Holds::time_or_text; }
   bool is_text() const { return holds >= Holds::text; }
   bool is_number() const { return holds >= Holds::number && holds <= Holds::time; }
@@ -97,6 +105,14 @@ class Operands {
   // Describes an argument or a result, which may be more than an operand.
   Operand item(std::size_t at);
   bool is_column(std::size_t first, std::size_t last) const;
+  // Returns whether a comparison, AND or OR follows the operand that begins at a word.
+  bool goes_on(std::size_t at) const;
+  // Returns whether the word before `at` lets an expression begin or go on there.
+  bool begins_term(std::size_t at) const;
+  // Returns the index after a column that an expression reads, or `at` if none begins there.
+  std::size_t column_end(std::size_t at) const;
+  // Returns the number of a parameter that is a bare `?`.
+  std::optional<std::size_t> implied_number(std::size_t at) const;
 
   // Returns where the items of a list begin: arguments, or the results of a SELECT.
   std::vector<std::size_t> items(std::size_t at) const;
@@ -104,6 +120,22 @@ class Operands {
   std::string zone_in(const std::vector<std::size_t>& list, std::size_t first);
   // Describes a result column of the query that begins at a word. `name` serves after a `*`.
   Operand result(std::size_t query, std::size_t place, const std::string& name = "");
+
+  // One item of the results of a SELECT.
+  struct Item {
+    std::size_t at;
+    std::string name;   // "*" for all columns
+    std::string table;  // the one before such a `*`, or ""
+    bool after_star;    // its place among the results is unknown
+  };
+  // Returns where the parts of a query begin: each SELECT, and the first item of each row of
+  // VALUES.
+  const std::vector<std::size_t>& selects_of(std::size_t query);
+  const std::vector<Item>& results_of(std::size_t select);
+  // Returns the result whose name is the whole term of ORDER BY at a word, or null.
+  const Item* sorted_result(std::size_t select, std::size_t at);
+  // Returns the name of the table from which a `*` of a SELECT takes a column, or "".
+  std::string starred_table(std::size_t select, const std::string& name);
 
   // Describes a column in the first and the last table that has it, of those up to a word of FROM.
   std::vector<Operand> joined(std::size_t at, const std::string& name);
@@ -123,12 +155,6 @@ class Operands {
 
  private:
   using Place = std::pair<std::size_t, std::string>;  // of a result column, and its name
-  struct Item {
-    std::size_t at;
-    std::string name;   // "*" for all columns
-    std::string table;  // the one before such a `*`, or ""
-    bool after_star;    // its place among the results is unknown
-  };
   std::size_t find_term_end(std::size_t at) const;
   std::size_t after_operator(std::size_t at) const;
   void read_scopes();
@@ -139,9 +165,8 @@ class Operands {
   Operand cast(std::size_t at);
   Operand date_text(std::size_t at);
   Operand column(std::size_t at);
-  const std::vector<std::size_t>& selects_of(std::size_t query);
-  const std::vector<Item>& results_of(std::size_t select);
   std::string name_of_item(std::size_t at) const;
+  std::size_t alias_of(std::size_t source) const;
   std::optional<Operand> in_sources(std::size_t select, const std::string& table,
                                     const std::string& name);
   std::optional<Operand> in_source(std::size_t source, const std::string& name);
@@ -157,6 +182,7 @@ class Operands {
   std::map<std::size_t, std::size_t> outer_;         // the SELECT around each SELECT
   std::multimap<std::size_t, std::size_t> sources_;  // the tables and subqueries of each SELECT
   std::map<std::size_t, Operand> parameters_;
+  std::map<std::size_t, std::size_t> implied_numbers_;
   // These members cache what the functions have found.
   std::map<std::size_t, std::vector<std::size_t>> selects_;
   std::map<std::size_t, std::vector<Item>> results_;

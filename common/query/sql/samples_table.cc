@@ -10,6 +10,7 @@
 #include "common/query/aggregate_scan.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/latest_table.h"
+#include "common/query/sql/shown_words.h"
 #include "common/query/sql/table_function.h"
 #include "common/series/datum.h"
 #include "common/series/rollups/withheld.h"
@@ -42,7 +43,7 @@ enum Key : int {
 };
 
 constexpr std::string_view kTablePrefix = "stream_";
-constexpr std::string_view kAsStored = "stored";  // the argument that shows words among numbers
+constexpr std::string_view kAsStored = "stored";  // the argument that leaves texts as they are
 
 struct ReadingsTable : sqlite3_vtab {
   Snapshot* context = nullptr;
@@ -98,6 +99,7 @@ struct BucketRows {
       DUNLIN_ASSIGN(computed,
                     value->open(context, request, form == Form::rows ? Use::rows : Use::latest));
     } else {
+      fields.shows_words = [](std::size_t) { return true; };
       latest.emplace(context, request, fields,
                      SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
       present.emplace(context, request, fields);
@@ -205,7 +207,7 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   std::optional<
       std::tuple<std::optional<std::string>, std::vector<TagCondition>, UtcMicros, UtcMicros>>
       summed;
-  std::set<const Field*> noted_units, noted_words;
+  std::set<const Field*> noted_units;
   // What each column that is both a tag and a field of numbers has shown so far, by Key.
   struct Shown {
     bool text = false, number = false;
@@ -317,6 +319,7 @@ void add_stream_columns(ReadingsTable& table, const Catalog::Stream& stream, boo
   };
   if (!plain) {
     add_places(table, false);
+    table.add(kName, device_column_of(stream), "TEXT", true);
     table.add(kTime, "time", "INTEGER");
     for (std::size_t i = 0; i < columns.size(); ++i) add_column(i, columns[i].name);
     return;
@@ -325,6 +328,7 @@ void add_stream_columns(ReadingsTable& table, const Catalog::Stream& stream, boo
   const std::vector<std::string> names = plain_names(stream, taken);
   taken.erase("node");
   add_places(table, true, taken);
+  table.add(kName, device_column_of(stream), "TEXT", true);
   table.add(kTime, "time", "INTEGER");
   table.add(kName, "device", "TEXT");
   for (const bool tags : {true, false}) {
@@ -653,8 +657,13 @@ Result<void> show_bucket(ReadingsCursor& cursor, int key, const auto& out) {
   const auto found = std::ranges::lower_bound(chosen, index);
   if (found == chosen.end() || *found != index) return {};
   const std::size_t at = rows.bucket->second + static_cast<std::size_t>(found - chosen.begin());
-  // A device may store this tag as a text field. One of its texts would mislabel the series.
   const Value value = rows.value(at);
+  const Catalog::Column& shown = rows.fields.stream->columns[index];
+  const auto* const word = std::get_if<std::string>(&value);
+  if (word != nullptr && rows.latest && !rows.request.stored && shown.has_numbers &&
+      !shown.is_tag && !cursor.table().context->words->show(shown.declared, *word))
+    return {};
+  // A device may store this tag as a text field. One of its texts would mislabel the series.
   const bool is_text = !rows.fields.stream->columns[index].has_numbers ||
                        (at < series.totals.size() ? series.totals[at].numbers == 0
                                                   : std::holds_alternative<std::string>(value));
@@ -979,6 +988,14 @@ std::string digits_at_risk(const FieldColumn& column, std::size_t row, const Fie
   return text.find_first_not_of("0123456789") == text.npos ? std::string(text) : "";
 }
 
+// Passes a word among numbers to SQLite if the statement shows those of its column.
+void result_word(sqlite3_context* out, const ReadingsTable& table, int key, std::string_view word) {
+  const std::string_view source =
+      key < kOfStream ? std::string_view(kSamplesSource)
+                      : table.columns().columns[static_cast<std::size_t>(key - kOfStream)].declared;
+  if (table.context->words->show(source, word)) result_text(out, word);
+}
+
 void result_cell(sqlite3_context* out, ReadingsCursor& cursor, int key, std::size_t field) {
   const SegmentRows::Columns& columns = *cursor.reading.part->columns;
   const FieldColumn& column = columns.fields[field];
@@ -987,11 +1004,10 @@ void result_cell(sqlite3_context* out, ReadingsCursor& cursor, int key, std::siz
   const std::size_t row = cursor.reading.at;
   if (declared.type == FieldType::tag && column.tag_value(row).empty()) return;
   const Datum value = exact_meaning_of(column, row, declared, traits.numeric && !cursor.as_stored);
-  if (value.is_null() && column.tag(row) == CellTag::text &&
-      !cursor.noted_words.contains(&declared) &&
-      cursor.table().context->read_set.add_hidden_word(declared.name, column.text(row)))
-    cursor.noted_words.insert(&declared);
-  if (value.is_null()) return;
+  if (value.is_null()) {
+    if (column.tag(row) == CellTag::text) result_word(out, cursor.table(), key, column.text(row));
+    return;
+  }
   if (!cursor.mixed.empty()) note_mixed(cursor, key, value.kind == Datum::Kind::text);
   if (traits.several_units && cursor.noted_units.insert(&declared).second)
     cursor.table().context->note_unit(*columns.shape, field);
@@ -1114,6 +1130,15 @@ bool has_plain_table(std::string_view name) {
   }
   return !name.empty() && name != "samples" && name != "series" && name != "latest" &&
          name != "gaps" && name != "device_labels";
+}
+
+std::string device_column_of(const Catalog::Stream& table) {
+  std::string name = "_device";
+  const auto is_taken = [&name](const Catalog::Column& each) {
+    return each.declared.starts_with('_') && lower(each.declared) == name;
+  };
+  while (std::ranges::any_of(table.columns, is_taken)) name.insert(0, "_");
+  return name;
 }
 
 std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed) {

@@ -22,8 +22,11 @@ namespace dunlin::query {
 // device recorded only its uptime and the time of that boot is still unknown. Decimals are REAL,
 // booleans are 0 or 1, and missing values and tags are NULL.
 //
-// In a field that has or had numbers, a stored text such as "9.5" is a number and a word is NULL.
-// With the argument 'stored', all three tables show these texts as they are.
+// The first two tables also have `device` as a hidden column; see device_column_of().
+//
+// In a field that has or had numbers, a stored text such as "9.5" is a number. A word is NULL
+// unless Snapshot::words shows it. With the argument 'stored', all three tables show texts as they
+// are.
 //
 // With other arguments, the first two tables have a row for each series and bucket, in the same
 // columns:
@@ -45,6 +48,10 @@ struct TableColumn : Correction::Column {
 // Returns the columns of one of Catalog::tables() that a correction can read. `prefixed` chooses
 // the names in stream_<name>.
 std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed);
+// Returns the name of the hidden column that repeats `device`, which a tag may make ambiguous. It
+// is
+// `_device`, with further underscores in front if the stream uses that name.
+std::string device_column_of(const Catalog::Stream& table);
 // Returns whether a stream's name, in lower case, is free for a table.
 bool has_plain_table(std::string_view name);
 

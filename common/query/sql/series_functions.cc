@@ -5,6 +5,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/query/aggregate_scan.h"
 #include "common/query/sql/constraints.h"
+#include "common/query/sql/shown_words.h"
 #include "common/query/sql/table_function.h"
 
 namespace dunlin::query {
@@ -184,6 +185,11 @@ class ValueCache {
     const auto after = std::ranges::upper_bound(changes, time, {}, &ValueWindow::Change::time);
     if (after == changes.begin() || time - after[-1].seen >= source.hold) return Value();
     if (after[-1].value.index() == 0) context.read_set.expired = true;
+    const Catalog::Column& column = source.fields.column(0);
+    const auto* const word = std::get_if<std::string>(&after[-1].value);
+    if (word != nullptr && column.has_numbers && !column.is_tag &&
+        !context.words->show(kValueAtSource, *word))
+      return Value();
     return after[-1].value;
   }
 
@@ -201,6 +207,7 @@ class ValueCache {
     Source source;
     source.request.stream = arguments[0];
     DUNLIN_ASSIGN(source.fields, choose_fields(*context.catalog, arguments[0], {arguments[1]}));
+    source.fields.shows_words = [](std::size_t) { return true; };
     for (std::size_t i = 2; i < arguments.size(); ++i) {
       const std::size_t equals = arguments[i].find('=');
       if (equals == std::string::npos) {

@@ -191,6 +191,14 @@ std::string SqlOutline::table_of(std::size_t at) const {
   return found == aliases.end() ? "" : found->second;
 }
 
+std::optional<std::size_t> SqlOutline::enclosing(std::size_t at) const {
+  for (int depth = 0; at-- > 0;) {
+    depth += is(at, ")") ? 1 : is(at, "(") ? -1 : 0;
+    if (depth < 0) return at;
+  }
+  return std::nullopt;
+}
+
 std::size_t corrected_table_place(const std::vector<storage::Word>& words) {
   using storage::is;
   std::size_t place = 0;

@@ -49,6 +49,8 @@ struct SqlOutline {
   bool is_name(std::size_t at) const;  // of a table, a column or a function
   // Returns the table of a column such as `a.time`, or "" if the statement does not name it.
   std::string table_of(std::size_t at) const;
+  // Returns the opening parenthesis around a word, or nothing.
+  std::optional<std::size_t> enclosing(std::size_t at) const;
 
   std::string sql;
   std::vector<storage::Word> words;

@@ -32,19 +32,20 @@ class TimeRewrite {
       DUNLIN_TRY(visit_join(at));
       DUNLIN_TRY(visit_first_time(at));
       DUNLIN_TRY(visit_recursion(at));
-      visit_group(at);
       if (continues[at] || operands_.end(at) == at) continue;
       for (std::size_t i = at; i < operands_.end(at); i = sql_.after[i]) {
         continues[i] = true;
         if (sql_.is(i, "case")) continues[i = operands_.term_end(i) - 1] = true;
       }
-      out_.has_times = out_.has_times || operands_.operand(at).is_time();
+      has_times_ = has_times_ || operands_.operand(at).is_time();
       DUNLIN_TRY(visit_comparison(at));
       DUNLIN_TRY(visit_sum(at));
       DUNLIN_TRY(visit_arithmetic(at));
     }
     if (operands_.too_deep()) return refusal("the statement is nested too deeply");
-    return finish();
+    RewrittenSql out = with_wraps(sql_, {wraps_.begin(), wraps_.end()});
+    out.has_times = has_times_;
+    return out;
   }
 
  private:
@@ -54,10 +55,6 @@ class TimeRewrite {
     std::size_t first, last;
     bool in_query = false;  // it is a result of the subquery in these words
     bool alone = true;      // that subquery has no other results
-  };
-  struct Wrap {
-    std::size_t first, last;
-    std::string open, close;
   };
 
   static Error refusal(std::string why) { return {Errc::invalid_argument, std::move(why)}; }
@@ -167,10 +164,14 @@ class TimeRewrite {
     if (converted_.contains(left.first)) return {};
     if (left.holds == Holds::text_field && orders && right.number()) return needs_number(left);
     if (left.holds == Holds::number_field && right.text() && !number_in_text(*right.text())) {
-      return suspect(
-          "A word in a field of numbers is NULL, except in a query with the argument 'stored', as "
-          "in air('stored'). So no reading matches",
-          right);
+      if (left.words.empty())
+        return suspect("Aggregates and corrections skip words among numbers, so nothing matches",
+                       right);
+      if (is_missing(*right.text()))
+        return suspect(
+            "A word that means no value is NULL among numbers, except with the argument 'stored', "
+            "as in air('stored'). So no reading matches",
+            right);
     }
     // time_text() has a T where other texts have a blank.
     const bool other_layout = right.text()
@@ -451,21 +452,13 @@ class TimeRewrite {
     return {};
   }
 
-  // Returns the parenthesis around a word, or nothing.
-  std::optional<std::size_t> enclosing(std::size_t at) const {
-    for (int depth = 0; at-- > 0;) {
-      depth += sql_.is(at, ")") ? 1 : sql_.is(at, "(") ? -1 : 0;
-      if (depth < 0) return at;
-    }
-    return std::nullopt;
-  }
   // SQLite divides two lengths without the fraction. That suits the number of a bucket, but no
   // result that is summed, rounded or divided by, and no pause between two rows.
   bool wants_fraction(std::size_t at) const {
     for (std::size_t i = at; i < operands_.end(at); ++i) {
       if (sql_.is_any(i, {"lead", "lag"}) && sql_.is(i + 1, "(")) return true;
     }
-    for (auto open = enclosing(at); open && !is_query(*open); open = enclosing(*open)) {
+    for (auto open = sql_.enclosing(at); open && !is_query(*open); open = sql_.enclosing(*open)) {
       if (sql_.is_any(*open - 1, {"sum", "total", "avg", "mean", "round", "/"})) return true;
       if (sql_.is_any(*open - 1, {"cast", "floor"})) break;
     }
@@ -539,7 +532,7 @@ class TimeRewrite {
   Result<void> visit_recursion(std::size_t at) {
     if (!sql_.is(at, "as") || !is_query(at + 1)) return {};
     std::size_t name = at - 1;
-    if (sql_.is(name, ")")) name = enclosing(name).value_or(at) - 1;
+    if (sql_.is(name, ")")) name = sql_.enclosing(name).value_or(at) - 1;
     const bool reads_itself = std::ranges::any_of(sql_.tables, [&](std::size_t each) {
       return each > at && each < sql_.after[at + 1] && sql_.is(name, sql_.words[each].text);
     });
@@ -551,28 +544,6 @@ class TimeRewrite {
                 " begins with a text and goes on with times; begin it with time_of('2026-03-01')");
     }
     return {};
-  }
-
-  // Warns of GROUP BY device where the sensors have a tag of that name.
-  void visit_group(std::size_t at) {
-    if (!sql_.is(at, "group") || read_set_ == nullptr ||
-        std::ranges::count(sql_.words, "device_tag", &storage::Word::text) > 0)
-      return;
-    std::size_t select = at;
-    while (select > 0 &&
-           !(sql_.is(select, "select") && sql_.words[select].depth == sql_.words[at].depth))
-      --select;
-    const std::vector<std::size_t> results = operands_.items(select);
-    for (std::size_t each : operands_.items(at + 2)) {
-      const double place = item(each).number() ? *item(each).number() : 0;
-      if (place >= 1 && place <= static_cast<double>(results.size()))
-        each = results[static_cast<std::size_t>(place) - 1];
-      if (operands_.operand(each).hides_tag)
-        read_set_->warn(Warning::Code::mixed,
-                        "GROUP BY device joins all sensors of a machine, because their own tag "
-                        "`device` is another column. To keep them apart, write",
-                        "GROUP BY device, device_tag");
-    }
   }
 
   // SQLite answers NULL for a part of a format that its version lacks.
@@ -602,7 +573,7 @@ class TimeRewrite {
       return refuse_or_warn(at,
                             "strftime() begins with the format, as in strftime('%Y-%m-%d', time)");
     if (call.arguments.empty()) return {};
-    out_.has_times = true;
+    has_times_ = true;
     if (sql_.is(at, "strftime")) DUNLIN_TRY(visit_format(item(at + 2)));
     if (call.late_zone)
       return refusal(
@@ -665,36 +636,6 @@ class TimeRewrite {
     return {};
   }
 
-  RewrittenSql finish() {
-    struct Insertion {
-      std::string closes, opens;
-    };
-    std::map<std::size_t, Insertion> inserted;  // by the offset in the text
-    std::ranges::stable_sort(wraps_, {}, [](const Wrap& each) { return each.last - each.first; });
-    for (const Wrap& each : wraps_) {
-      inserted[sql_.words[each.first].begin].opens.insert(0, " " + each.open);
-      inserted[sql_.words[each.last - 1].end].closes += each.close;
-    }
-    // Returns "" for a part of the text that stays the same.
-    const auto changed = [&](std::size_t begin, std::size_t end) {
-      std::string text;
-      for (auto each = inserted.lower_bound(begin); each != inserted.upper_bound(end); ++each) {
-        text +=
-            sql_.sql.substr(begin, each->first - begin) + each->second.closes + each->second.opens;
-        begin = each->first;
-      }
-      return text.empty() ? "" : text + sql_.sql.substr(begin, end - begin);
-    };
-    for (std::size_t at = 0; at < sql_.statement; at = sql_.after[at] + 1) {
-      const std::string text =
-          changed(sql_.words[at + 1].end, sql_.words[sql_.after[at] - 1].begin);
-      if (!text.empty()) out_.views[sql_.words[at + 1].text] = text;
-    }
-    if (sql_.statement < sql_.words.size())
-      out_.statement = changed(sql_.words[sql_.statement].begin, sql_.sql.size());
-    return std::move(out_);
-  }
-
   const SqlOutline& sql_;
   Operands& operands_;
   ReadSet* const read_set_;
@@ -703,7 +644,7 @@ class TimeRewrite {
   std::set<std::size_t> zoned_;      // the calls to which give_zone() has given one
   std::deque<Wrap> wraps_;
   std::map<std::size_t, std::string> met_zones_;  // by the first word of a compared operand
-  RewrittenSql out_;
+  bool has_times_ = false;
 };
 
 }  // namespace

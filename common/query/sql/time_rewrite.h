@@ -3,6 +3,7 @@
 #include <sqlite3.h>
 
 #include "common/query/sql/operands.h"
+#include "common/query/sql/wraps.h"
 #include "common/series/warnings/read_set.h"
 
 // The time of a reading is a number of microseconds, and SQLite sorts every number before every
@@ -10,12 +11,6 @@
 // the conversions to such SQL before SQLite runs it.
 
 namespace dunlin::query {
-
-struct RewrittenSql {
-  std::string statement;                     // empty if it needs no conversion
-  std::map<std::string, std::string> views;  // the texts of the views that need one, by name
-  bool has_times = false;                    // if not, only spells_time() parameters matter
-};
 
 // Converts the texts that a statement or an expression compares with times, and the times that it
 // gives to SQLite's date functions. A time keeps the zone of its buckets in both.

@@ -205,8 +205,10 @@ Result<void> LatestValues::read_index(Series& series, Series::Indexed& indexed) 
       if (point.time < set_.selector().time_min) continue;
       Datum value = Datum::of(point.value);
       const bool numeric = set_.is_numeric(shape, i);
-      if (value.kind == Datum::Kind::text)
-        value = meaning_of(value.text(), shape.fields[field], numeric);
+      if (value.kind == Datum::Kind::text) {
+        const Datum meant = meaning_of(value.text(), shape.fields[field], numeric);
+        if (!meant.is_null() || !set_.keeps_word(i, value.text())) value = meant;
+      }
       if (value.is_null()) {  // a word among numbers, or a text that is too long for the index
         from = std::min(from, numeric ? ScanFilter::kLowest : point.time);
         continue;

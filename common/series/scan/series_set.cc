@@ -1,5 +1,6 @@
 #include "common/series/scan/series_set.h"
 
+#include "common/base/text/text.h"
 #include "common/core/log/points.h"
 #include "common/series/rollups/rollup_codec.h"
 #include "common/series/scan/newest.h"
@@ -54,6 +55,21 @@ void mark_states(std::span<Rollup> rollups) {
     if (!each.steady || !is_state(each.first)) others.insert(others.end(), each.time());
   }
   for (Rollup& each : rollups) each.state = !others.contains(each.time());
+}
+
+// Removes the words that mean no value from the rollups that begin at an index.
+void drop_missing_words(std::vector<Rollup>& rollups, std::size_t first) {
+  const auto is_no_value = [](const Datum& value) {
+    return value.kind == Datum::Kind::text && is_missing(value.text());
+  };
+  const auto dropped = std::ranges::remove_if(rollups.begin() + static_cast<std::ptrdiff_t>(first),
+                                              rollups.end(), is_no_value, &Rollup::last);
+  rollups.erase(dropped.begin(), dropped.end());
+  for (Rollup& each : std::span(rollups).subspan(first)) {
+    if (!is_no_value(each.first)) continue;
+    each.first = each.last;
+    each.times.first = each.times.last;
+  }
 }
 
 }  // namespace
@@ -134,6 +150,10 @@ bool SeriesSet::is_numeric(const Catalog::Shape& shape, std::size_t chosen) cons
   const int field = field_in(shape, chosen);
   return field >= 0 && shape.traits[static_cast<std::size_t>(field)].numeric &&
          !fields_.stored.contains(chosen);
+}
+
+bool SeriesSet::keeps_word(std::size_t chosen, std::string_view word) const {
+  return fields_.shows_words && !is_missing(word) && fields_.shows_words(chosen);
 }
 
 // ---- series ----
@@ -416,12 +436,13 @@ void SeriesSet::append(Series& series, const Run& run, bool provenance, Batch& o
       continue;
     }
     const ValueColumn::Appended found = out.fields[i].append(
-        columns.fields[field], shape_->fields[field], numeric_[i] != 0, run.begin, run.end);
+        columns.fields[field], shape_->fields[field], numeric_[i] != 0, run.begin, run.end,
+        [this, i](std::string_view word) { return keeps_word(i, word); });
     series.with_values |= std::uint64_t{found.values} << i % 64;
     series.with_words |= std::uint64_t{found.words} << i % 64;
     for (std::size_t row = run.begin; found.words && options_.plain_rows && row < run.end; ++row) {
       const FieldColumn& cells = columns.fields[field];
-      if (cells.tag(row) == CellTag::text && !number_in_text(cells.text(row)) &&
+      if (cells.tag(row) == CellTag::text && !out.fields[i].has(known + row - run.begin) &&
           context_.read_set.add_hidden_word(shape_->fields[field].name, cells.text(row)))
         break;
     }
@@ -494,7 +515,12 @@ Result<bool> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, s
     return out.size() > known && out.back().totals.count > out.back().totals.numbers;
   };
   if (!enough || (wanted.detail == Detail::order && !numeric && ends_with_words())) return false;
-  for (; numeric && ends_with_words(); out.pop_back()) source.series->with_words |= bit;
+  if (numeric && ends_with_words() && fields_.shows_words && fields_.shows_words(chosen)) {
+    if (!blank.expired) return false;  // only the rollups of deleted readings have their words
+    drop_missing_words(out, known);
+  } else {
+    for (; numeric && ends_with_words(); out.pop_back()) source.series->with_words |= bit;
+  }
   if (out.size() == known) return true;
   // A rollup does not know how a text has spelt its number.
   const bool texts = !numeric && (chunk.shape->fields[field].type == FieldType::text ||

@@ -17,6 +17,9 @@ struct ChosenFields {
   bool table = false;  // `stream` is one of Catalog::tables()
   // The places in `columns` of the fields whose texts stay as they are stored, even among numbers.
   std::set<std::size_t> stored = {};
+  // If set, says whether the words among the numbers of a field are values, except those that mean
+  // no value. A scan asks only when it meets a word.
+  std::function<bool(std::size_t field)> shows_words = {};
 
   const Catalog::Column& column(std::size_t field) const { return stream->columns[columns[field]]; }
   void show_all_as_stored();
@@ -96,6 +99,8 @@ class SeriesSet {
   // Returns the field of a schema that a chosen column shows, or -1.
   int field_in(const Catalog::Shape& shape, std::size_t chosen) const;
   bool is_numeric(const Catalog::Shape& shape, std::size_t chosen) const;
+  // Returns whether a word is a value of a numeric field; see ChosenFields::shows_words.
+  bool keeps_word(std::size_t chosen, std::string_view word) const;
 
   // ---- series ----
 

@@ -57,10 +57,6 @@ std::string advice_for(const ReadSet::Lack& lack) {
          "('1h') in SQL, GROUP BY time(1h) in InfluxQL, or --every 1h in an export.";
 }
 
-constexpr char kOnlyHourly[] =
-    "Retention has left only hourly rollups, so one point stands for a whole hour. "
-    "Shorter buckets and ranges cannot divide the expired hours of";
-
 std::string with_examples(const std::string& sentence, const std::set<std::string>& examples) {
   return sentence + " " + listed_examples(examples) + ".";
 }
@@ -68,12 +64,15 @@ std::string with_examples(const std::string& sentence, const std::set<std::strin
 }  // namespace
 
 void warn_of_hourly(ReadSet& read_set, const std::string& stream) {
-  read_set.warn(Warning::Code::approximate, kOnlyHourly, stream);
+  if (read_set.hourly.size() <= kExamplesMax) read_set.hourly.insert(stream);
 }
 
 std::string ReadSet::hourly_warning() const {
-  const auto found = findings_.find(kOnlyHourly);
-  return found == findings_.end() ? "" : with_examples(found->first, found->second.examples);
+  if (hourly.empty()) return "";
+  return with_examples(
+      "Retention has left only hourly rollups, so one point stands for a whole hour. "
+      "Shorter buckets and ranges cannot divide the expired hours of",
+      hourly);
 }
 
 void ReadSet::add_gap(const storage::Gap& gap, const std::string& stream,
@@ -99,8 +98,8 @@ void ReadSet::warn(Warning::Code code, const std::string& sentence, std::string 
 bool ReadSet::add_hidden_word(const std::string& field, std::string_view word) {
   if (is_missing(word)) return false;
   warn(Warning::Code::incomplete,
-       "Some words are NULL, because their field also has numbers. The argument 'stored' of SQL, "
-       "or ::string in InfluxQL, shows the words of",
+       "InfluxQL leaves out the words of a field that also has numbers. SQL, or ::string, shows "
+       "the words of",
        field);
   return true;
 }
@@ -126,6 +125,7 @@ Warnings ReadSet::warnings() const {
         "Retention has deleted older readings, so the answer may lack some. Their hourly rollups "
         "cannot answer this question.");
   }
+  if (!hourly.empty()) add(Code::approximate, hourly_warning());
   std::set<std::string> mixed;
   for (const auto& [field, units] : units_) {
     if (units.size() > 1) mixed.insert(field + " (" + listed_examples(units) + ")");

@@ -71,17 +71,22 @@ struct ReadSet {
   std::map<std::pair<storage::Gap::Reason, bool>, Lack> gaps = {};
   void add_gap(const storage::Gap& gap, const std::string& stream, const std::string& device);
 
+  std::set<std::string> hourly = {};  // the first few streams that warn_of_hourly() has got
+
   // Adds a warning. The answer shows the sentence once, with its first few examples at its end.
   void warn(Warning::Code code, const std::string& sentence, std::string example);
-  void keep_warnings_of(const ReadSet& earlier) { findings_ = earlier.findings_; }
+  void keep_warnings_of(const ReadSet& earlier) {
+    findings_ = earlier.findings_;
+    hourly = earlier.hourly;
+  }
   bool has_room(std::string_view sentence) const;  // whether a further example would show
-  // Warns that rows leave out a word in a field of numbers. Returns false instead if the word only
-  // means a missing value, such as "unavailable".
+  // Warns that the rows of InfluxQL leave out a word in a field of numbers. Returns false instead
+  // if the word only means a missing value, such as "unavailable".
   bool add_hidden_word(const std::string& field, std::string_view word);
   void add_unit(const std::string& field, const std::string& unit);
   // Returns all warnings of the scans. Every route must pass them on.
   Warnings warnings() const;
-  // Returns the text of the one among them that warn_of_hourly() has added, or "".
+  // Returns the text of the one among them about `hourly`, or "".
   std::string hourly_warning() const;
 
   bool empty() const { return time_min > time_max; }

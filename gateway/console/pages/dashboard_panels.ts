@@ -92,7 +92,7 @@ function queryResult(life: Page, { kind, title, query }: Pinned, window: TimeWin
       ...(asChart ? [["chart", ""]] : [])])}`;
     const range = ranged ? window.range : undefined;
     // After an error, the former rows would pass for those of the present range.
-    const answer = await queryRows(query, asChart, window, life.signal).catch(error => {
+    const answer = await queryRows(query, asChart, window, life.signal, true).catch(error => {
       result.clear();
       update(note);
       throw error;

@@ -33,8 +33,9 @@ function cell(value: Value, result: Rows, at: number) {
 }
 
 // Runs a query that only reads. If it has :from or :to, they get the range of `window`.
-export const queryRows = (query: string, forChart: boolean, window: TimeWindow, signal?: AbortSignal) =>
-  anySql(query, [], { signal, readOnly: true, limit: forChart ? 100_000 : undefined,
+export const queryRows = (query: string, forChart: boolean, window: TimeWindow, signal?: AbortSignal,
+  saved = false) =>
+  anySql(query, [], { signal, readOnly: true, saved, limit: forChart ? 100_000 : undefined,
     range: usesRange(query) ? window.range : undefined });
 
 // Turns a query's result into chart lines: one for each numeric column and each distinct
@@ -47,7 +48,9 @@ function linesOf(result: Rows, streams: string[]) {
     .filter(index => index !== at && !skipped.includes(columns[index]));
   const having = (type: string) => used.filter(index => rows.some(row => typeof row[index] === type));
   const numeric = having("number");
-  const naming = having("string").filter(index => rows.some(row => row[index] !== rows[0][index]));
+  // A word among numbers is a gap in its line, and names no other line.
+  const naming = having("string")
+    .filter(index => !numeric.includes(index) && rows.some(row => row[index] !== rows[0][index]));
   const textsOf = (row: Value[]) =>
     naming.map(index => row[index]).filter(value => typeof value === "string");
   const samples = new Map(streams.length && naming.length ? rows.map(row => [textsOf(row).join(), row]) : []);

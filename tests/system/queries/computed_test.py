@@ -186,8 +186,6 @@ def test_doubtful_sql_is_refused_and_only_warns_once_it_is_saved(fleet):
     day = f"time >= {start} AND time < {start + DAY}"
     for sql, rows, warning in [
         ("SELECT count(*) FROM days", [[1]], "may give wrong rows"),
-        ("SELECT count(*) FROM disk GROUP BY device", [[192]], "GROUP BY device, device_tag"),
-        ("SELECT device, count(*) FROM disk GROUP BY 1", [["gate", 192]], "GROUP BY device, device_tag"),
         ("SELECT count(*) FROM disk GROUP BY device, device_tag", [[96], [96]], ""),
         (f"SELECT used FROM disk('all', 'count') WHERE ({day}) AND (device_tag = 'a' OR device_tag = 'c')", [[48]], ""),
         ("SELECT sum((next - time) / hours(1)) FROM (SELECT time, lead(time) OVER (ORDER BY time) AS next FROM disk)", [[47.5]], ""),
@@ -202,6 +200,43 @@ def test_doubtful_sql_is_refused_and_only_warns_once_it_is_saved(fleet):
         expect("selects no readings" in refusal(gate.sql, f"SELECT used FROM disk('all') WHERE {condition}"), condition)
     for sql in "SELECT strftime(time, '%F') FROM disk", "SELECT 1 FROM disk WHERE strftime('%H', time) = '8'":
         refusal(gate.sql, sql)
+
+
+def test_saved_sql_keeps_its_meaning_when_a_tag_makes_device_ambiguous(fleet):
+    gate, start = fleet.gate, now() - HOUR
+    gate.write(f"cold t=5 {start}\n")
+    fleet.await_count("cold", 1)
+    sql = "SELECT time, device, t FROM cold WHERE device = 'gate'"
+    gate.sql(f"CREATE VIEW own_cold AS {sql}")
+    put_rule(gate, "cold", sql)
+    gate.write(f'cold,device=freezer t="E4" {start + 1}\n')
+    fleet.await_count("cold", 2)
+    rows = [[start, "gate", 5], [start + 1, "gate", "E4"]]
+    for refused in refusal(gate.sql, sql), refusal(put_rule, gate, "colder", sql):
+        expect("device_tag" in refused and "_device" in refused, refused)
+    same("view", gate.sql("SELECT * FROM own_cold WHERE device = 'gate' ORDER BY time"), rows)
+    same("panel", gate.ask("/v1/sql?saved=true", {"sql": sql + " ORDER BY time"})["rows"], rows)
+    episodes = gate.ask("/v1/episodes?rule=cold")
+    same("alerts", [row[episodes["columns"].index("value")] for row in episodes["rows"]], ["t = E4"])
+    chart = gate.ask("/v1/series?stream=own_cold&fields=t&values=count&bucket=1y")
+    same("numbers of the view", [row[chart["columns"].index("count")] for row in chart["rows"]], [1])
+    gate.dunlin("rule", "remove", "cold")
+
+
+def test_a_field_of_numbers_in_one_database_hides_no_words_in_another(fleet):
+    gate = fleet.gate
+    for database, values in ("plant", ["1.5", '"off"']), ("home", ['"open"', '"unknown"', '"shut"']):
+        gate.ask(f"/write?db={database}&precision=s", "".join(f"valve state={value} {n + 1}\n" for n, value in enumerate(values)))
+    fleet.await_count("valve", 5)
+
+    def ask(database, text):
+        path = "/query?" + urlencode({"db": database, "epoch": "s", "q": text})
+        return [row[1:] for row in gate.ask(path)["results"][0]["series"][0]["values"]]
+
+    same("rows", ask("home", "SELECT state FROM valve"), [["open"], ["shut"]])
+    same("functions", ask("home", "SELECT first(state), last(state), count(state) FROM valve"), [["open", "shut", 2]])
+    same("the database of numbers", ask("plant", "SELECT last(state), count(state) FROM valve"), [[1.5, 1]])
+    same("SQL", gate.sql("SELECT state FROM valve('latest') ORDER BY _db"), [["shut"], ["off"]])
 
 
 def test_an_export_of_a_view_has_each_row_once(fleet):

@@ -205,8 +205,9 @@ class QueryRoutes:
                 return
             bucket = "CASE" + "".join(f" WHEN time < {b} THEN {a}" for a, b in edges) + " END"
         field = f'"{q.field}"'
+        # A bucket that has only words among numbers has no row.
         yield Request("sql-rows", f'SELECT {self.columns}, {bucket}, {call.format(field)} FROM '
-                      f'"{q.stream}"{self.where(self.end, field + " NOTNULL")} GROUP BY 1, 2',
+                      f'"{q.stream}"{self.where(self.end, field + " + 0 NOTNULL")} GROUP BY 1, 2',
                       self.sql, self.convert)
 
     def series(self):

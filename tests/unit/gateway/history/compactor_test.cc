@@ -477,12 +477,12 @@ TEST_F(HistoryTest, TagsMayHaveTheNamesOfColumns) {
   EXPECT_EQ(answer("SELECT name FROM pragma_table_info('disk')"),
             "time device device_tag name time_tag row used");
   for (const std::string table : {"disk", "disk('latest')", "disk('1h', 'last')"}) {
-    EXPECT_EQ(answer("SELECT device || used FROM " + table +
+    EXPECT_EQ(answer("SELECT _device || used FROM " + table +
                      " WHERE device_tag = 'my device'"
                      " AND name = 'my name' AND time_tag = 'my time' AND \"row\" = 'my row'"),
               "node7");
   }
-  EXPECT_EQ(answer("SELECT device || ', ' || name_2 FROM stream_disk"), "node, my name");
+  EXPECT_EQ(answer("SELECT _device || ', ' || name_2 FROM stream_disk"), "node, my name");
 }
 
 // An agent stored the room as a text field.
