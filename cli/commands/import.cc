@@ -1,27 +1,24 @@
 // The command import: puts a file into a table or into streams.
-#include <sqlite3.h>
 #include <unistd.h>
 
-#include <cmath>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <span>
 
 #include "cli/client/selection.h"
 #include "cli/commands/node_command.h"
 #include "cli/import/import_lines.h"
 #include "cli/import/import_readings.h"
+#include "cli/import/json_file.h"
 #include "cli/import/point_line.h"
+#include "cli/import/table_file.h"
 #include "cli/import/table_guess.h"
 #include "common/base/os/files.h"
 #include "common/base/text/json.h"
 #include "common/base/text/text.h"
-#include "common/base/text/utf8.h"
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/daemon/print_sql.h"
-#include "common/formats/csv_layout.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"
 
@@ -30,92 +27,14 @@ namespace dunlin::cli {
 namespace {
 
 constexpr std::size_t kImportValuesMax = 2000;  // maximum number of values in one INSERT
-constexpr std::size_t kRecordBytesMax = 128 * 1024;
 constexpr std::size_t kPreviewTableRows = 5;
-constexpr char kOtherWidth[] = "the row has another number of fields than the header";
-
-// Converts an unquoted CSV field to an SQL value. It becomes a number only if the conversion
-// round-trips exactly, so 007 stays text.
-SqlValue bare_value(const std::string& text) {
-  if (text.empty()) return {};
-  const std::int64_t integer = std::strtoll(text.c_str(), nullptr, 10);
-  if (std::to_string(integer) == text) return integer;
-  const double real = std::strtod(text.c_str(), nullptr);
-  char again[32];
-  if (std::isfinite(real) && text == sqlite3_snprintf(sizeof again, again, "%!.15g", real))
-    return real;
-  return text;
-}
-
-// Turns a number such as 1,50 into 1.50, and leaves other texts alone.
-std::string with_decimal_point(const std::string& text) {
-  std::string number = text;
-  std::ranges::replace(number, ',', '.');
-  return is_decimal_text(number) ? number : text;
-}
-
-// Returns whether the point may as well separate thousands, as in 1.200.
-bool has_ambiguous_point(std::string_view text) {
-  if (text.starts_with('-')) text.remove_prefix(1);
-  return is_decimal_text(text) && text[0] != '0' && text.size() <= 7 && text.size() > 4 &&
-         text[text.size() - 4] == '.';
-}
-
-struct TableFile {
-  std::ifstream in;
-  std::optional<char> delimiter = {};       // the header decides
-  std::set<std::size_t> text_columns = {};  // their commas are never decimal commas
-};
-
-// Reads a record of RFC 4180, as `sql --format csv` writes it: an empty field without quotes is
-// NULL. Skips empty lines, and returns no fields at the end.
-Result<SqlValues> read_record(TableFile& file) {
-  std::istream& in = file.in;
-  while (in.peek() == '\n' || in.peek() == '\r') in.get();
-  SqlValues fields;
-  if (in.eof()) return fields;
-  formats::CsvRow row(formats::CsvRow::Blanks::keep);
-  std::string record;
-  Result<void> split;
-  // A quoted cell may go on in the next line.
-  for (std::string line; (record.empty() || row.unclosed()) && std::getline(in, line);) {
-    if (!file.delimiter) file.delimiter = formats::delimiter_of(line);
-    const bool may_end = record.empty() || line.find('"') != line.npos;
-    record += record.empty() ? line : '\n' + line;
-    if (record.size() > kRecordBytesMax)
-      return {Errc::malformed, "a quote is not closed, or the row is longer than 128 KiB"};
-    if (may_end)
-      split = row.split(std::string_view(record).substr(0, record.find_last_not_of('\r') + 1),
-                        *file.delimiter);
-  }
-  if (in.bad()) return {Errc::io, "cannot read the file"};
-  DUNLIN_TRY(split);
-  if (!is_utf8(record)) return {Errc::malformed, "save the file with the encoding UTF-8"};
-  for (std::size_t i = 0; i < row.cells().size(); ++i) {
-    std::string text(unescape_formula(row.cells()[i]));
-    if (const std::string bare(formats::without_blanks(text));
-        !row.is_quoted(i) && !file.text_columns.contains(i) &&
-        number_from<double>(with_decimal_point(bare)))
-      text = bare;
-    const bool decimal_comma = file.delimiter == ';' && !file.text_columns.contains(i);
-    if (decimal_comma && !row.is_quoted(i) && has_ambiguous_point(text))
-      return {Errc::malformed, text +
-                                   " is ambiguous in a file with semicolons; use decimal commas "
-                                   "and no separator for thousands"};
-    fields.push_back(row.is_quoted(i)
-                         ? SqlValue(text)
-                         : bare_value(decimal_comma ? with_decimal_point(text) : text));
-  }
-  return fields;
-}
 
 class RowImport {
  public:
-  RowImport(SharedTables& tables, const std::string& table, const SqlValues& header)
+  RowImport(SharedTables& tables, const std::string& table, const std::vector<std::string>& header)
       : tables_(tables), columns_(header.size()) {
-    for (const SqlValue& name : header) {
-      const std::string comma = places_.empty() ? "" : ", ",
-                        column = double_quoted(query::plain_text(name));
+    for (const std::string& name : header) {
+      const std::string comma = places_.empty() ? "" : ", ", column = double_quoted(name);
       insert_ += comma + column;
       places_ += comma + "?";
       update_ += comma + column + " = excluded." + column;
@@ -123,18 +42,14 @@ class RowImport {
     insert_ = "INSERT INTO " + double_quoted(table) + "(" + insert_ + ") VALUES";
   }
 
-  // Imports rows until the first invalid one. The rows before that one stay imported.
-  Result<void> run(TableFile& file) {
+  // Imports rows until the first one that the table refuses. The rows before it stay imported.
+  Result<void> run(const std::vector<SqlValues>& all) {
     SqlValues values;
-    while (true) {
-      const Result<SqlValues> row = read_record(file);
-      const bool good = row.ok() && row->size() == columns_;
-      if (good) values.insert(values.end(), row->begin(), row->end());
-      if (!good || values.size() >= kImportValuesMax) DUNLIN_TRY(write(std::exchange(values, {})));
-      if (!row.ok()) return row.error();
-      if (row->empty()) return {};
-      if (!good) return {Errc::malformed, kOtherWidth};
+    for (const SqlValues& row : all) {
+      values.insert(values.end(), row.begin(), row.end());
+      if (values.size() >= kImportValuesMax) DUNLIN_TRY(write(std::exchange(values, {})));
     }
+    return write(values);
   }
 
   std::size_t rows = 0;  // rows imported so far
@@ -168,33 +83,19 @@ class RowImport {
   std::string insert_, places_, update_;
 };
 
-// Shows the first rows of a file, and returns a CREATE TABLE that fits all its rows. Leaves `file`
-// where it was.
-Result<std::string> preview_table(const NodeArguments& args, const SqlValues& header,
-                                  TableFile& file) {
-  std::istream& in = file.in;
-  in.clear();  // the header may have ended the file
-  const std::streampos start = in.tellg();
-  if (start < 0) return {Errc::invalid_argument, "create the table first, or import a plain file"};
+// Shows the first rows of a file, and returns a CREATE TABLE that fits all its rows.
+Result<std::string> preview_table(const NodeArguments& args, const std::vector<std::string>& names,
+                                  const std::vector<SqlValues>& rows) {
   SqlResult first;
-  for (const SqlValue& name : header) first.columns.push_back(query::plain_text(name));
-  TableGuess guess(first.columns);
-  std::size_t rows = 0;
-  for (;; ++rows) {
-    const Result<SqlValues> row = read_record(file);
-    if (row.ok() && row->empty()) break;
-    if (!row.ok() || row->size() != header.size())
-      return {Errc::malformed,
-              args.file + ", row " + std::to_string(rows + 1) +
-                  " after the header: " + (row.ok() ? kOtherWidth : row.error().context)};
-    guess.add(*row);
-    if (rows < kPreviewTableRows) first.rows.push_back(*row);
+  first.columns = names;
+  TableGuess guess(names);
+  for (const SqlValues& row : rows) {
+    guess.add(row);
+    if (first.rows.size() < kPreviewTableRows) first.rows.push_back(row);
   }
-  in.clear();
-  in.seekg(start);
   const std::string create = guess.create_statement(args.table);
-  daemon::print_line("The table does not exist. This definition fits the " + count_of(rows, "row") +
-                     " of the file:\n\n" + create + ";\n");
+  daemon::print_line("The table does not exist. This definition fits the " +
+                     count_of(rows.size(), "row") + " of the file:\n\n" + create + ";\n");
   DUNLIN_TRY(daemon::print_result(first, "text"));
   if (!guess.has_key())
     std::puts(
@@ -203,57 +104,63 @@ Result<std::string> preview_table(const NodeArguments& args, const SqlValues& he
   return create;
 }
 
-// Returns the places in `header` of the table's columns of the type TEXT.
-Result<std::set<std::size_t>> text_columns_of(SharedTables& tables, const std::string& table,
-                                              const SqlValues& header) {
-  DUNLIN_ASSIGN(
-      const SqlResult texts,
-      tables.query("SELECT lower(name) FROM pragma_table_info(?, 'tables') WHERE type = 'TEXT'",
-                   {SqlValue(table)}));
-  std::set<std::size_t> places;
-  for (std::size_t i = 0; i < header.size(); ++i) {
-    const SqlValues name{SqlValue(lower(query::plain_text(header[i])))};
-    if (std::ranges::count(texts.rows, name) > 0) places.insert(i);
+// Returns the declared type of each named column, or nothing for a column that the table lacks.
+Result<std::vector<std::optional<std::string>>> types_of(SharedTables& tables,
+                                                         const std::string& table,
+                                                         const std::vector<std::string>& names) {
+  DUNLIN_ASSIGN(const SqlResult columns,
+                tables.query("SELECT lower(name), type FROM pragma_table_info(?, 'tables')",
+                             {SqlValue(table)}));
+  std::vector<std::optional<std::string>> types(names.size());
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    for (const SqlValues& column : columns.rows) {
+      if (column[0] == SqlValue(lower(names[i]))) types[i] = query::plain_text(column[1]);
+    }
   }
-  return places;
+  return types;
 }
 
-Result<int> import_rows(const NodeArguments& args, const ImportOptions& options) {
-  DUNLIN_ASSIGN(const Target node, find_node(args.named, Needs::node));
-  TableFile file{std::ifstream(args.file, std::ios::binary)};
-  if (!file.in) return {Errc::io, "cannot open " + args.file + ": " + last_os_error()};
-  if (file.in.peek() == 0xef) file.in.ignore(3);  // a byte-order mark
-  DUNLIN_ASSIGN(SqlValues header, read_record(file));
-  if (header.empty()) return {Errc::malformed, args.file + " is empty"};
-  DUNLIN_ASSIGN(const auto tables, open_tables(node));
+// The options that are no keys of an input.
+struct FileArguments {
+  std::vector<std::string> files;
+  std::string encoding, format, precision, default_policy;
+  bool again = false, force = false;
+  TableFile::Options table;
+};
+
+Result<int> import_rows(const NodeArguments& args, const ImportOptions& options,
+                        const FileArguments& given) {
+  const auto in_file = [&](const Error& error) {
+    return Error{error.code, args.file + ": " + error.context};
+  };
+  DUNLIN_ASSIGN(const std::unique_ptr<InputFile> input, InputFile::open(args.file, given.encoding));
+  const Result<TableFile> file = TableFile::read(*input, given.table);
+  if (!file.ok()) return in_file(file.error());
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   const Result<SqlResult> found =
       tables->query("SELECT * FROM tables." + double_quoted(args.table) + " LIMIT 0");
   if (!found.ok() && found.error().code != Errc::invalid_argument) return found.error();
-  for (SqlValue& name : header) {
-    const std::string heading = query::plain_text(name);
-    if (!found.ok() || std::ranges::count(found->columns, heading) == 0)
-      name = column_for_heading(heading);
-  }
+  const std::vector<std::string> names = columns_for_headings(file->headings());
+  DUNLIN_ASSIGN(const auto types, types_of(*tables, args.table, names));
+  const Result<std::vector<SqlValues>> rows = file->values(types);
+  if (!rows.ok()) return in_file(rows.error());
   std::string create;
   if (!found.ok()) {
-    DUNLIN_ASSIGN(create, preview_table(args, header, file));
+    DUNLIN_ASSIGN(create, preview_table(args, names, *rows));
     DUNLIN_TRY(tables->dry_run(create));
   }
   if (options.dry_run) {
     std::puts("Nothing was stored, because of --dry-run.");
     return kOk;
   }
-  RowImport job(*tables, args.table, header);
+  RowImport job(*tables, args.table, names);
   if (!create.empty()) {
     DUNLIN_ASSIGN(const bool confirmed,
                   options.yes ? true : confirms("Create this table for the whole fleet?"));
     if (!confirmed) return kFailure;
     DUNLIN_ASSIGN(job.writes.emplace_back(), tables->write(create));
   }
-  if (file.delimiter == ';') {
-    DUNLIN_ASSIGN(file.text_columns, text_columns_of(*tables, args.table, header));
-  }
-  const Result<void> done = job.run(file);
+  const Result<void> done = job.run(*rows);
   std::printf("%s imported\n", count_of(job.rows, "row").c_str());
   if (!done.ok())
     return {done.error().code, args.file + ", row " + std::to_string(job.rows + 1) +
@@ -444,11 +351,12 @@ Result<std::size_t> post_new(ImportTarget& target, const StreamSchema& schema, c
   return answer.at("stored").get<std::size_t>();
 }
 
-// Copies a pipe or a compressed file, because an import reads CSV twice.
+// Copies a pipe or a compressed file, because an import reads it several times.
 Result<TemporaryFile> plain_copy_of(InputFile& file) {
   DUNLIN_ASSIGN(TemporaryFile copy, make_temporary_file());
   while (true) {
     DUNLIN_ASSIGN(const std::string_view text, file.peek());
+    DUNLIN_TRY(file.decoded());
     if (text.empty()) return {std::move(copy)};
     if (std::fwrite(text.data(), 1, text.size(), copy.get()) != text.size() ||
         std::fflush(copy.get()) != 0)
@@ -457,18 +365,22 @@ Result<TemporaryFile> plain_copy_of(InputFile& file) {
   }
 }
 
-Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOptions options,
-                        ImportTarget& target) {
+Result<void> import_through_input(const NodeArguments& args, InputFile& file, ImportOptions options,
+                                  ImportTarget& target) {
   options.file = options.name = args.file;
   if (!options.database.empty() && !options.dry_run) {
     DUNLIN_TRY(target.open(args, Needs::agent));
     DUNLIN_ASSIGN(options.database, target.begin(options.database, ""));
   }
   TemporaryFile copy;
-  if (!file.is_plain_file()) {
+  DUNLIN_ASSIGN(const std::string_view start, file.peek());
+  if (options.format == "json" && begins_with_large_json(start)) {
+    DUNLIN_ASSIGN(copy, make_temporary_file());
+    DUNLIN_TRY(write_json_in_parts(file, copy.get()));
+  } else if (!file.is_plain_file()) {
     DUNLIN_ASSIGN(copy, plain_copy_of(file));
-    options.file = "/proc/self/fd/" + std::to_string(::fileno(copy.get()));
   }
+  if (copy) options.file = "/proc/self/fd/" + std::to_string(::fileno(copy.get()));
   std::optional<ProgressBar> bar(std::in_place);
   options.on_progress = [&](double fraction, std::uint64_t readings) {
     if (fraction >= 1) {
@@ -547,15 +459,8 @@ void print_report(const std::string& file, const LineReport& report, bool dry_ru
   say(stdout, outcome + (has_points ? "; points replace their earlier copies" : ""));
 }
 
-// The options beside those of CSV.
-struct LineArguments {
-  std::vector<std::string> files;
-  std::string precision, default_policy;
-  bool again = false, force = false;
-};
-
 Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFormat format,
-                              const ImportOptions& options, const LineArguments& given,
+                              const ImportOptions& options, const FileArguments& given,
                               ImportTarget& target) {
   Destination destination{
       .post = [](const Destination::Batch&) { return Result<LineCounts>(LineCounts()); }};
@@ -582,7 +487,7 @@ Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFo
 
 // Returns what an import's id is made of: the options, and the start and the size of the file.
 std::string fingerprint_of(const NodeArguments& args, const ImportOptions& options,
-                           const LineArguments& given, std::string_view start) {
+                           const FileArguments& given, std::string_view start) {
   std::error_code no_size;  // a pipe
   const std::filesystem::path path = args.file;
   const nlohmann::json settings{options.keys,
@@ -593,38 +498,44 @@ std::string fingerprint_of(const NodeArguments& args, const ImportOptions& optio
                                 given.default_policy,
                                 path.filename().string(),
                                 std::filesystem::file_size(path, no_size)};
-  return settings.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) +
+  return settings.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + given.format +
          std::string(start.substr(0, InputFile::kRecordBytesMax));
 }
 
 // Sets `fingerprint` if it is empty, so that the files of one command are one import.
-Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
-                        const LineArguments& given, std::string& fingerprint) {
+Result<int> import_file(const NodeArguments& args, ImportOptions options,
+                        const FileArguments& given, std::string& fingerprint) {
   if (args.file == "-" && ::isatty(STDIN_FILENO) != 0)
     return {Errc::invalid_argument, "send the data through a pipe, or name a file"};
   if (!options.database.empty() && !formats::check_field_name(options.database).ok())
     return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};
-  DUNLIN_ASSIGN(const std::unique_ptr<InputFile> file, InputFile::open(args.file));
+  DUNLIN_ASSIGN(const std::unique_ptr<InputFile> file, InputFile::open(args.file, given.encoding));
   DUNLIN_ASSIGN(const std::string_view start, file->peek());
   if (start.empty() && !options.database.empty())
     return {Errc::invalid_argument, args.file + " is empty; check whether the export has failed"};
   const FileFormat format = format_of_file(start);
-  if (format == FileFormat::csv &&
-      (given.again || !given.precision.empty() || !given.default_policy.empty()))
-    return {Errc::invalid_argument, "--default-policy, --precision and --again are not for CSV"};
-  if (format != FileFormat::csv &&
-      !(options.keys.empty() && options.columns.empty() && options.tags.empty()))
+  options.format = !given.format.empty()              ? given.format
+                   : options.keys.contains("pattern") ? "regex"
+                   : format == FileFormat::csv        ? "csv"
+                   : format != FileFormat::json       ? ""
+                   : begins_like_senml(start)         ? "senml"
+                                                      : "json";
+  const bool is_native = options.format.empty();
+  if (!is_native && (given.again || !given.precision.empty() || !given.default_policy.empty()))
+    return {Errc::invalid_argument,
+            "--default-policy, --precision and --again are not for CSV and JSON"};
+  if (is_native && !(options.keys.empty() && options.columns.empty() && options.tags.empty()))
     return {Errc::invalid_argument, args.file +
                                         " names its streams, tags and times itself; leave out the "
-                                        "options for CSV"};
+                                        "options for CSV and JSON"};
   if (fingerprint.empty()) {
     fingerprint = fingerprint_of(args, options, given, start);
     for (std::size_t i = 1; i < given.files.size(); ++i) fingerprint += given.files[i];
   }
   ImportTarget target(fingerprint, given.force);
-  const Result<void> done = format == FileFormat::csv
-                                ? import_csv(args, *file, options, target)
-                                : import_line_file(args, *file, format, options, given, target);
+  const Result<void> done = is_native
+                                ? import_line_file(args, *file, format, options, given, target)
+                                : import_through_input(args, *file, options, target);
   if (target.uncertain() > 0) {
     std::printf(
         "%s left out. Retention has kept only rollups of their times, which may count "
@@ -640,7 +551,7 @@ Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
 }
 
 // Goes on after a file that is invalid, but not after a failure of the node.
-Result<int> import_files(NodeArguments args, ImportOptions options, const LineArguments& given) {
+Result<int> import_files(NodeArguments args, ImportOptions options, const FileArguments& given) {
   std::string fingerprint;
   std::size_t failed = 0;
   std::optional<bool> agreed;
@@ -669,24 +580,54 @@ constexpr std::pair<const char*, const char*> kReadingOptions[] = {
     {"--stream", "Store the readings in this stream (default: the name of the file)"},
     {"--time", "Take the times from this column (default: the one that looks like times)"},
     {"--time-format", "Read the times with this format, such as '%d.%m.%Y %H:%M'"},
-    {"--timezone", "Read the times in this zone, such as Europe/Berlin (default: UTC)"},
+    {"--timezone",
+     "Read the times in this zone, such as Europe/Berlin (default: the file's, or yours)"},
     {"--column", "Take only this column, as 'NAME=FIELD:TYPE:UNIT'; repeat it for several"},
     {"--tag", "Tell sensors apart by this column, or add a fixed KEY=VALUE; repeat it for several"},
     {"--delimiter", "Split the lines at this character"},
     {"--decimal", "Read this character as the decimal point"},
     {"--header", "Say with true or false whether the first line names the columns"},
-    {"--skip-rows", "Skip this many lines at the start"}};
+    {"--skip-rows", "Skip this many lines at the start"},
+    {"--each", "Take the readings of JSON from this member, which is a list"},
+    {"--root", "Take the values of JSON from this member"},
+    {"--name", "Take the stream's name from this member of JSON"},
+    {"--pattern", "Read lines of text with the named groups of this regular expression"}};
+
+constexpr char kEncodingHelp[] =
+    "Read the file in this encoding, such as windows-1252 (default: UTF-8)";
+
+void add_table_options(CLI::App& app, const std::shared_ptr<FileArguments>& given) {
+  app.add_option("--encoding", given->encoding, kEncodingHelp);
+  app.add_option_function<std::string>(
+         "--delimiter", [given](const std::string& text) { given->table.delimiter = text[0]; },
+         "Split the lines at this character")
+      ->check([](const std::string& text) -> std::string {
+        return text.size() == 1 && text != "\"" ? "" : "write one character, and no quote";
+      });
+  app.add_option_function<std::string>(
+         "--decimal",
+         [given](const std::string& text) { given->table.decimal_comma = text == ","; },
+         "Read this character as the decimal point")
+      ->check([](const std::string& text) -> std::string {
+        return text == "." || text == "," ? "" : "write . or ,";
+      });
+  app.add_option("--dates", given->table.dates,
+                 "Read ambiguous dates as dmy, mdy or ymd, or keep all dates as text")
+      ->check(CLI::IsMember({"dmy", "mdy", "ymd", "text"}));
+  app.add_option("--skip-rows", given->table.skip_rows, "Skip this many lines at the start")
+      ->check(CLI::NonNegativeNumber);
+}
 
 }  // namespace
 
 void add_import_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ImportOptions>();
-  const auto lines = std::make_shared<LineArguments>();
+  const auto lines = std::make_shared<FileArguments>();
   const auto run = [options, lines](const NodeArguments& args) {
     return import_files(args, *options, *lines);
   };
   NodeCommand command(noun(app, "reading"), chosen, "import",
-                      "Import readings from files. It reads CSV, line "
+                      "Import readings from files. It reads CSV, JSON, SenML, line "
                       "protocol, and the exports of InfluxDB and of Dunlin, also with gzip or "
                       "zstd. The same import again resumes, and doubles nothing",
                       run, Needs::nothing);
@@ -704,8 +645,14 @@ void add_import_command(CLI::App& app, Command& chosen) {
         options->keys[key] = value;
       }
     };
-    command.app->add_option(name)->description(help)->each(add)->take_all()->group("For CSV");
+    command.app->add_option(name)->description(help)->each(add)->take_all()->group(
+        "For CSV and JSON");
   }
+  command.app
+      ->add_option("--format", lines->format,
+                   "Read the file as csv, json or senml (default: what it looks like)")
+      ->check(CLI::IsMember({"csv", "json", "senml"}));
+  command.app->add_option("--encoding", lines->encoding, kEncodingHelp);
   command.app->add_option("--database", options->database,
                           "Store points of this database or bucket, whichever the file names");
   command.app->add_option("--default-policy", lines->default_policy,
@@ -718,14 +665,17 @@ void add_import_command(CLI::App& app, Command& chosen) {
   command.app->add_flag("--force", lines->force,
                         "Also store readings that the node has, after a gateway has deleted them");
   command.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing");
-  command.app->add_flag("--yes", options->yes, "Do not ask for confirmation before storing CSV");
+  command.app->add_flag("--yes", options->yes,
+                        "Do not ask for confirmation before storing CSV or JSON");
 
   NodeCommand rows(
       noun(app, "table"), chosen, "import", "Insert or update rows from a CSV file",
-      [options](const NodeArguments& args) { return import_rows(args, *options); }, Needs::nothing);
+      [options, lines](const NodeArguments& args) { return import_rows(args, *options, *lines); },
+      Needs::node);
   rows.with("table", &NodeArguments::table, "Name of the table, which may be new")
-      .with("file", &NodeArguments::file, "CSV file whose first line names the columns")
+      .with("file", &NodeArguments::file, "CSV file whose header names the columns")
       .with_wait();
+  add_table_options(*rows.app, lines);
   rows.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing");
   rows.app->add_flag("--yes", options->yes, "Do not ask before creating the table");
 }

@@ -65,6 +65,30 @@ Result<bool> convert_json_line(std::string_view text, std::string& line) try {
   return {Errc::malformed, "the line is not one of `dunlin reading export --format jsonl`"};
 }
 
+// Returns whether a text begins with an object, or with a list of objects.
+bool begins_like_json(std::string_view text) {
+  const auto take = [&](char wanted) {
+    text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
+    const bool found = text.starts_with(wanted);
+    if (found) text.remove_prefix(1);
+    return found;
+  };
+  take('[');
+  return take('{') && take('"');
+}
+
+// Returns whether the first line has the form of an export, whose times count microseconds.
+bool is_exported_json(std::string_view text) {
+  constexpr double kMicrosMin = 1e14, kMicrosMax = 1e16;  // of the years 1973 and 2286
+  const nlohmann::json line = parse_json(text.substr(0, text.find('\n')));
+  if (!line.is_object() || !line.contains("stream") || !line.contains("fields") ||
+      !line.contains("time"))
+    return false;
+  const double time = line["time"].is_number_integer() ? line["time"].get<double>() : 0;
+  return (line.contains("node") && !line["time"].is_string()) ||
+         (time >= kMicrosMin && time < kMicrosMax);
+}
+
 class LineImport {
  public:
   LineImport(InputFile& file, const LineOptions& options, Destination destination,
@@ -95,6 +119,14 @@ class LineImport {
       const Result<std::size_t> size = native ? read_line(text) : read_row(text);
       if (!size.ok() && size.error().code == Errc::unsupported)
         return {Errc::malformed, "line " + std::to_string(number_) + ": " + size.error().context};
+      const bool has_values = !size.ok() || !line_.fields.empty();
+      if (has_values && !file_.decoded().ok() &&
+          text.substr(0, size.value_or(text.find('\n'))).contains(kUndecodable)) {
+        refuse(std::string("the line has bytes of another encoding") + kEncodingAdvice);
+        if (size.ok()) file_.skip(*size - 1);
+        DUNLIN_TRY(file_.skip_line());
+        continue;
+      }
       if (!size.ok() || (*size == text.size() && ahead.size() > text.size())) {
         refuse(size.ok() ? "the line is longer than 256 KiB" : size.error().context);
         DUNLIN_TRY(file_.skip_line());
@@ -336,7 +368,9 @@ FileFormat format_of_file(std::string_view start) {
     if (begins({"#datatype", "#group,", "#group ", "#default,", "#constant ", ",result,table,"}))
       return FileFormat::annotated_csv;
     if (begins({"# INFLUXDB EXPORT", "# DDL", "# DML"})) return FileFormat::line_protocol;
-    if (begins({"{\"", "{ \""})) return FileFormat::json_lines;
+    if (tried == 0 && begins_like_json(start))
+      return is_exported_json(start.substr(start.find('{'))) ? FileFormat::json_lines
+                                                             : FileFormat::json;
     if (!first.starts_with('#') && first.find_first_not_of(" \t\r") != first.npos) {
       if (split_point_line(start, line).ok() && sort_series(line.series).ok())
         return FileFormat::line_protocol;

@@ -10,14 +10,14 @@
 
 namespace dunlin::cli {
 
-// `line_protocol` includes the output of `influx_inspect export`, and `json_lines` is that of
-// `dunlin reading export`.
-enum class FileFormat { csv, line_protocol, annotated_csv, json_lines };
+// `line_protocol` includes the output of `influx_inspect export`. `json_lines` is that of
+// `dunlin reading export`, whose values have exact types, and `json` is any other JSON.
+enum class FileFormat { csv, json, line_protocol, annotated_csv, json_lines };
 // Recognises a format by the first bytes of a file.
 FileFormat format_of_file(std::string_view start);
 
 struct LineOptions {
-  FileFormat format = FileFormat::line_protocol;  // any but `csv`
+  FileFormat format = FileFormat::line_protocol;  // neither `csv` nor `json`
   // Replaces the database that the file names. The file's retention policies keep their names. A
   // policy in this name, as in "home/year", is for points of `autogen` or without a policy.
   std::string database = {};

@@ -5,19 +5,19 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 
-#include "cli/import/time_column.h"
+#include "cli/import/import_settings.h"
 #include "common/base/text/text.h"
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
-#include "common/formats/csv_layout.h"
 #include "common/formats/text.h"
 #include "common/inputs/input.h"
 #include "common/node/new_rows.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 
@@ -25,51 +25,16 @@ namespace {
 
 using inputs::Input;
 
-std::string toml_text(std::string_view text) {
-  std::string out = "\"";
-  for (const char c : text) {
-    if (c == '"' || c == '\\') out += '\\';
-    out += c;
-  }
-  return out + '"';
-}
-
-Result<std::unique_ptr<Input>> make_input(const ImportOptions& wanted) {
-  std::string toml = "type = 'csv'\nfile = " + toml_text(wanted.file) + "\n";
-  for (const auto& [key, value] : wanted.keys)
-    toml += key + " = " + (key == "header" || key == "skip_rows" ? value : toml_text(value)) + "\n";
-  std::string tags, fixed_tags;
-  for (const std::string& tag : wanted.tags) {
-    const std::size_t cut = tag.find('=');
-    if (cut == tag.npos) {
-      tags += toml_text(tag) + ",";
-    } else {
-      fixed_tags += toml_text(tag.substr(0, cut)) + " = " + toml_text(tag.substr(cut + 1)) + "\n";
-    }
-  }
-  toml += "tags = [" + tags + "]\n[fixed_tags]\n" + fixed_tags + "[columns]\n";
-  for (const std::string& column : wanted.columns) {
-    const std::size_t cut = std::min(column.find('='), column.size());
-    toml += toml_text(column.substr(0, cut)) + " = " +
-            toml_text(column.substr(std::min(cut + 1, column.size()))) + "\n";
-  }
-  DUNLIN_ASSIGN(config::Document document, config::Document::parse(toml, "options", {}));
-  Result<std::unique_ptr<Input>> input = inputs::make_input(document.root());
-  const std::vector<std::string> errors = document.errors();
-  if (errors.empty()) return input;
-  return Error{Errc::invalid_argument, errors.front()};
-}
-
 // What tells the rows of a file apart.
 struct RowIdentity {
   std::int64_t time = 0;
-  std::size_t hash = 0;  // of the tags, and of the nanoseconds of a point
+  std::size_t hash = 0;  // of the stream, the tags, and of the nanoseconds of a point
   bool is_point = false;
   auto operator<=>(const RowIdentity&) const = default;
 };
 
 RowIdentity identity_of(const StreamSchema& schema, const Rows& rows, std::size_t row) {
-  RowIdentity identity{rows.time(row)};
+  RowIdentity identity{rows.time(row), std::hash<std::string>()(schema.name)};
   for (std::size_t i = 0; i < schema.fields.size(); ++i) {
     const Field& field = schema.fields[i];
     const Cell& cell = rows.cell(row, i);
@@ -87,7 +52,9 @@ class Counter final : public inputs::InputSink {
  public:
   explicit Counter(StoreNew store = {}) : store_(std::move(store)) {}
   ingest::Stamp now() override { return {utc_now(), false}; }
+  Result<Home> home() override { return Home{.needs_times = true}; }
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
+    streams_.insert(schema.name);
     for (std::size_t row = 0; row < rows.size(); ++row) {
       first_us = std::min(first_us, rows.time(row));
       last_us = std::max(last_us, rows.time(row));
@@ -116,8 +83,11 @@ class Counter final : public inputs::InputSink {
   void waiting(std::optional<std::chrono::microseconds>) override {}
 
   void print(const ImportOptions& wanted) const {
-    std::printf("%s: %s for the stream %s", wanted.name.c_str(),
-                count_of(readings, "reading").c_str(), wanted.keys.at("stream").c_str());
+    std::string streams = streams_.empty() ? wanted.keys.at("stream") : "";
+    for (const std::string& name : streams_) streams += (streams.empty() ? "" : ", ") + name;
+    std::printf("%s: %s for the stream%s %s", wanted.name.c_str(),
+                count_of(readings, "reading").c_str(), streams_.size() > 1 ? "s" : "",
+                streams.c_str());
     if (readings > 0) {
       std::printf(", from %s to %s", utc_text(first_us).c_str(), utc_text(last_us).c_str());
     }
@@ -142,8 +112,7 @@ class Counter final : public inputs::InputSink {
     }
   }
 
-  // Returns whether all fractions look like 1.012, so that none shows the decimal sign.
-  bool may_have_thousands() const { return doubtful_fraction_ && !clear_fraction_; }
+  bool has_stream(const std::string& name) const { return streams_.contains(name); }
 
   // Returns how many rows, or only points, have the identity of an earlier one.
   std::uint64_t repeats(bool only_points = false) const {
@@ -176,7 +145,9 @@ class Counter final : public inputs::InputSink {
     for (std::size_t row = 0; row < rows.size(); ++row) {
       const auto [begin, end] = std::equal_range(times.begin(), times.end(), rows.time(row));
       if (end - begin < 2) continue;
-      counts.push_back(&copies_[{rows.time(row), node::hash_of_values(schema, rows, row)}]);
+      const std::size_t hash =
+          node::hash_of_values(schema, rows, row) + std::hash<std::string>()(schema.name);
+      counts.push_back(&copies_[{rows.time(row), hash}]);
       copies[row] = *counts.back();
     }
     for (std::uint32_t* const each : counts) ++*each;
@@ -192,12 +163,6 @@ class Counter final : public inputs::InputSink {
     const bool text = cell.kind == Cell::Kind::text;
     ++(text ? seen.texts : seen.numbers);
     if (text && seen.texts == 1) seen.first_text = formats::excerpt(rows.text(cell));
-    if (cell.kind == Cell::Kind::real) clear_fraction_ = true;
-    if (const int places = field.decimals + cell.decimals;
-        cell.kind == Cell::Kind::integer && places > 0) {
-      const std::int64_t whole = std::abs(cell.integer / 1000);
-      (places == 3 && whole > 0 && whole < 1000 ? doubtful_fraction_ : clear_fraction_) = true;
-    }
     if (!seen.example.empty()) return;
     seen.unit = field.type == FieldType::tag ? "(a tag)" : field.unit;
     if (text) seen.example = formats::excerpt(rows.text(cell));
@@ -213,17 +178,11 @@ class Counter final : public inputs::InputSink {
   }
 
   const StoreNew store_;
-  bool doubtful_fraction_ = false, clear_fraction_ = false;
+  std::set<std::string> streams_;
   std::map<std::string, Seen> fields_;
   std::vector<std::string> order_;
   std::map<std::pair<std::int64_t, std::size_t>, std::uint32_t> copies_;
 };
-
-bool has_tabs(const std::string& path) {
-  std::string start(64 * 1024, ' ');
-  std::ifstream(path).read(start.data(), std::ssize(start));
-  return start.find('\t') != start.npos;
-}
 
 // Asks the user to confirm the import.
 Result<bool> agrees(std::size_t further_files) {
@@ -237,54 +196,22 @@ Result<bool> agrees(std::size_t further_files) {
   return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
 }
 
-// Makes tags of the device and the database in a file of `dunlin reading export`, and adds
-// --database. Returns whether the file begins like an export.
-Result<bool> add_known_tags(ImportOptions& wanted) {
-  std::ifstream file(wanted.file);
-  std::string header;
-  std::getline(file, header);
-  if (header.ends_with('\r')) header.pop_back();
-  formats::CsvRow row;
-  const bool is_export = row.split(header, ',').ok() && row.cells().size() > 2 &&
-                         row.cells()[0] == "time" && wanted.columns.empty() &&
-                         (row.cells()[1] == "name" || row.cells()[1].starts_with("device_name"));
-  const bool has_database = is_export && std::ranges::count(row.cells(), kDatabaseTag) > 0;
-  if (has_database && !wanted.database.empty())
-    return {Errc::invalid_argument,
-            "--database cannot replace the column _db of CSV; export with --format line"};
-  const auto add = [&](std::string_view tag) {
-    if (std::ranges::count(wanted.tags, std::string(tag)) == 0) wanted.tags.emplace_back(tag);
-  };
-  if (is_export) add(row.cells()[1]);
-  if (has_database) add(kDatabaseTag);
-  if (!wanted.database.empty())
-    add(std::string(kDatabaseTag) + "=" + database_name(wanted.database));
-  return is_export;
-}
-
 // Shows a preview of the file and asks the user whether to import it. Returns the sorted timestamps
 // of its readings, or an empty list if nothing is to be imported.
 Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   const std::vector<std::int64_t> nothing;
-  DUNLIN_ASSIGN(const bool is_export, add_known_tags(wanted));
-  bool needs_zone = true;
-  if (!wanted.keys.contains("time")) {
-    const Result<TimeColumn> column = find_time_column(wanted.file, wanted.keys["time_format"]);
-    if (is_export && !column.ok() && column.error().code == Errc::truncated) {
-      std::printf("%s has no readings\n", wanted.name.c_str());
-      return nothing;
-    }
-    DUNLIN_ASSIGN(const TimeColumn found, column);
-    needs_zone = found.needs_zone;
-    wanted.keys["time"] = found.time;
-    wanted.keys["time_format"] = found.format;
-    std::printf("time: %s, read as \"%s\"\n", found.time.c_str(),
-                wanted.keys["time_format"].c_str());
+  DUNLIN_ASSIGN(const ImportSurvey found, complete_settings(wanted));
+  if (found.is_empty_export) {
+    std::printf("%s has no readings\n", wanted.name.c_str());
+    return nothing;
   }
-  DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(wanted));
+  for (const std::string& note : found.notes) std::puts(query::printable(note).c_str());
+  DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_import_input(wanted));
   Counter understood;
   DUNLIN_TRY(input->run(understood, {}));
   std::ranges::sort(understood.identities);
+  if (understood.has_stream("-"))
+    return {Errc::invalid_argument, "name the stream for these readings with --stream"};
   understood.print(wanted);
   if (understood.repeats(true) > 0)
     return {Errc::invalid_argument,
@@ -293,10 +220,10 @@ Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   if (understood.readings == 0 && understood.problems > 0)
     return {Errc::malformed,
             "nothing was stored, because no row is valid; check --time and --time-format"};
-  if (understood.may_have_thousands() && !wanted.keys.contains("decimal") && has_tabs(wanted.file))
-    std::puts("Numbers such as 1.012 count as fractions. If they mean 1012, add --decimal.");
-  if (needs_zone && !wanted.keys.contains("timezone"))
-    std::puts("Times without a zone count as UTC. For local times, add --timezone.");
+  if (!found.doubtful_number.empty())
+    std::printf(
+        "Numbers such as %s count as fractions. If the point separates thousands, add --decimal.\n",
+        found.doubtful_number.c_str());
   if (!wanted.columns.empty()) std::puts("The import takes only the columns that --column names.");
   if (wanted.dry_run || understood.readings == 0) return nothing;
   if (!wanted.yes) {
@@ -314,8 +241,6 @@ Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
 
 Result<void> import_readings(ImportOptions options, const StoreNew& store) {
   if (options.name.empty()) options.name = options.file;
-  if (options.name == "-" && !options.keys.contains("stream"))
-    return {Errc::invalid_argument, "name the stream for this CSV with --stream"};
   std::filesystem::path path = options.name;
   if (path.extension() == ".gz" || path.extension() == ".zst") path.replace_extension();
   options.keys.try_emplace("stream", formats::stream_name_from(path.stem().string()));
@@ -330,7 +255,7 @@ Result<void> import_readings(ImportOptions options, const StoreNew& store) {
   DUNLIN_ASSIGN(taken.times, preview(options));
   readings = taken.times.size();
   if (readings == 0) return {};
-  DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(options));
+  DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_import_input(options));
   const Result<void> done = input->run(taken, {});
   if (options.on_progress) options.on_progress(1, sent);
   const std::uint64_t uncertain = options.uncertain ? options.uncertain() : 0;

@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/os/files.h"
+#include "common/formats/csv_reader.h"
 
 namespace dunlin::cli {
 
@@ -84,8 +85,11 @@ class InputFile::Decoder {
   bool at_boundary_ = false, has_more_ = false;
 };
 
-InputFile::InputFile(std::string path, FileDescriptor file)
-    : path_(std::move(path)), file_(std::move(file)) {
+InputFile::InputFile(std::string path, FileDescriptor file, const std::string& encoding)
+    : path_(std::move(path)),
+      file_(std::move(file)),
+      text_decoder_(encoding),
+      has_encoding_(!encoding.empty()) {
   struct stat info{};
   if (::fstat(file_.get(), &info) == 0 && S_ISREG(info.st_mode))
     size_ = static_cast<std::uint64_t>(info.st_size);
@@ -93,11 +97,14 @@ InputFile::InputFile(std::string path, FileDescriptor file)
 
 InputFile::~InputFile() = default;
 
-Result<std::unique_ptr<InputFile>> InputFile::open(const std::string& path) {
+Result<std::unique_ptr<InputFile>> InputFile::open(const std::string& path,
+                                                   const std::string& encoding) {
+  if (const Result<void> known = check_encoding(encoding); !known.ok())
+    return {Errc::invalid_argument, known.error().context};
   FileDescriptor file(path == "-" ? ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
                                   : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   if (file.get() < 0) return {Errc::not_found, "cannot open " + path + ": " + last_os_error()};
-  std::unique_ptr<InputFile> input(new InputFile(path, std::move(file)));
+  std::unique_ptr<InputFile> input(new InputFile(path, std::move(file), encoding));
   std::string start;
   for (bool more = true; more && start.size() < kMagicBytesMax;) {
     DUNLIN_ASSIGN(more, input->read_more(start));
@@ -108,9 +115,8 @@ Result<std::unique_ptr<InputFile>> InputFile::open(const std::string& path) {
   }
   if (start.starts_with(kGzipMagic) || start.starts_with(kZstdMagic))
     input->decoder_ = std::make_unique<Decoder>(start.starts_with(kZstdMagic));
-  (input->decoder_ ? input->compressed_ : input->text_) = std::move(start);
-  DUNLIN_ASSIGN(const std::string_view text, input->peek());
-  if (text.starts_with("\xef\xbb\xbf")) input->skip(3);
+  (input->decoder_ ? input->compressed_ : input->encoded_) = std::move(start);
+  DUNLIN_TRY(input->peek());
   return {std::move(input)};
 }
 
@@ -132,13 +138,18 @@ Result<std::string_view> InputFile::peek() {
   text_.erase(0, std::exchange(at_, 0));
   while (!ended_ && text_.size() <= 4 * kRecordBytesMax) {
     if (!decoder_ || (compressed_.empty() && !decoder_->has_more())) {
-      DUNLIN_ASSIGN(const bool more, read_more(decoder_ ? compressed_ : text_));
+      DUNLIN_ASSIGN(const bool more, read_more(decoder_ ? compressed_ : encoded_));
       if (!more && decoder_ && !decoder_->at_boundary())
         return {Errc::truncated, path_ + " is incomplete: its compressed data ends too early"};
       ended_ = !more;
-    } else if (!decoder_->decode(compressed_, text_)) {
+    } else if (!decoder_->decode(compressed_, encoded_)) {
       return {Errc::malformed, "the compressed data of " + path_ + " is damaged"};
     }
+    Result<void> fits = text_decoder_.decode(encoded_, text_);
+    encoded_.clear();
+    if (ended_ && fits.ok()) fits = text_decoder_.finish(text_);
+    if (!fits.ok() && decoded_.ok())
+      decoded_ = {Errc::malformed, fits.error().context + kEncodingAdvice};
   }
   return std::string_view(text_);
 }
@@ -157,6 +168,27 @@ Result<void> InputFile::skip_line() {
     skip(end == text.npos ? text.size() : end + 1);
     if (end != text.npos || text.empty()) return {};
   }
+}
+
+Result<void> InputFile::read_rows(
+    formats::LineSplitter::CsvDelimiter delimiter,
+    const std::function<bool(const Result<std::string_view>&)>& take) {
+  constexpr std::size_t kRowBytesMax = 1 << 20;  // as in the input `file`
+  formats::LineSplitter rows(kRowBytesMax, std::move(delimiter));
+  bool goes_on = true;
+  const formats::LineSplitter::OnLine on_row =
+      [&](std::uint64_t, const Result<std::string_view>& row) { goes_on = goes_on && take(row); };
+  for (bool first = true; goes_on; first = false) {
+    DUNLIN_ASSIGN(const std::string_view ahead, peek());
+    DUNLIN_TRY(decoded_);
+    if (ahead.empty()) break;
+    if (first) DUNLIN_TRY(formats::check_line_ends(ahead));
+    const std::string_view text = ahead.substr(0, kReadBytes);
+    rows.feed(text, on_row);
+    skip(text.size());
+  }
+  rows.finish(on_row);
+  return {};
 }
 
 std::optional<double> InputFile::fraction() const {

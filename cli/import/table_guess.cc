@@ -1,31 +1,82 @@
 #include "cli/import/table_guess.h"
 
+#include <iconv.h>
+
 #include <algorithm>
 #include <cctype>
+#include <clocale>
 
 #include "common/base/text/text.h"
 
 namespace dunlin::cli {
 
-bool is_decimal_text(std::string_view text) {
-  if (text.starts_with('-')) text.remove_prefix(1);
-  const std::size_t point = text.find_first_not_of("0123456789");
-  return point != text.npos && text[point] == '.' && point > 0 && (point == 1 || text[0] != '0') &&
-         point + 1 < text.size() && text.find_first_not_of("0123456789", point + 1) == text.npos &&
-         text.size() <= 18;
+namespace {
+
+// Returns the spelling of one character in ASCII that the C library knows in a locale, or "?".
+std::string ascii_in_locale(std::string character, const char* locale_name) {
+  const locale_t locale = ::newlocale(LC_CTYPE_MASK, locale_name, nullptr);
+  if (locale == nullptr) return "?";
+  const locale_t former = ::uselocale(locale);
+  char ascii[16] = "?";
+  if (const iconv_t converter = ::iconv_open("ASCII//TRANSLIT", "UTF-8");
+      reinterpret_cast<std::intptr_t>(converter) != -1) {
+    char *in = character.data(), *out = ascii;
+    std::size_t in_left = character.size(), out_left = sizeof ascii - 1;
+    ::iconv(converter, &in, &in_left, &out, &out_left);
+    ::iconv_close(converter);
+  }
+  ::uselocale(former);
+  ::freelocale(locale);
+  return ascii;
 }
 
+std::string transliterated(std::string_view text) {
+  std::string out;
+  while (!text.empty()) {
+    std::size_t size = 1;
+    while (size < text.size() && (text[size] & 0xc0) == 0x80) ++size;
+    const std::string character(text.substr(0, size));
+    text.remove_prefix(size);
+    // The first locale knows accents, and the second one Cyrillic and Greek.
+    std::string ascii = size == 1 ? character : ascii_in_locale(character, "C.UTF-8");
+    if (size > 1 && ascii == "?") ascii = ascii_in_locale(character, "C");
+    if (size > 1) std::erase(ascii, '`');  // marks a soft sign
+    out += ascii;
+  }
+  return out;
+}
+
+// Returns "" if the heading has no letter or digit that ASCII can spell.
 std::string column_for_heading(std::string_view heading) {
   std::string name;
   bool gap = false;
-  for (const char c : heading) {
+  for (const char c : transliterated(heading)) {
     const bool valid = std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '_';
     if (valid && gap && !name.empty()) name += '_';
     if (valid) name += c;
     gap = !valid;
   }
-  if (name.empty() || std::isdigit(name[0]) != 0) name.insert(0, "_");
-  return name.substr(0, 64);
+  if (!name.empty() && std::isdigit(name[0]) != 0) name.insert(0, "_");
+  return name;
+}
+
+}  // namespace
+
+std::vector<std::string> columns_for_headings(const std::vector<std::string>& headings) {
+  constexpr std::size_t kNameSizeMax = 64;
+  std::vector<std::string> names;
+  std::set<std::string> taken;
+  for (const std::string& heading : headings) {
+    std::string stem = column_for_heading(heading);
+    if (stem.empty()) stem = "column_" + std::to_string(names.size() + 1);
+    std::string name = stem.substr(0, kNameSizeMax);
+    for (int n = 2; !taken.insert(lower(name)).second; ++n) {
+      const std::string suffix = "_" + std::to_string(n);
+      name = stem.substr(0, kNameSizeMax - suffix.size()) + suffix;
+    }
+    names.push_back(std::move(name));
+  }
+  return names;
 }
 
 std::string TableGuess::Column::type() const {
@@ -48,8 +99,7 @@ void TableGuess::add(const SqlValues& row) {
       column.integers = true;
       column.long_integers |= *integer > kExactInReal || *integer < -kExactInReal;
     }
-    if (const auto* text = std::get_if<std::string>(&row[i]))
-      (is_decimal_text(*text) ? column.reals : column.texts) = true;
+    column.texts |= std::holds_alternative<std::string>(row[i]);
     column.reals |= std::holds_alternative<double>(row[i]);
   }
   // A TEXT column stores 7 and "7" alike.

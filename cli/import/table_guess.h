@@ -6,19 +6,16 @@
 
 namespace dunlin::cli {
 
-// Returns whether a REAL keeps the digits of a text such as 1.50. An id such as 007 is no number.
-bool is_decimal_text(std::string_view text);
-
-// Returns a valid name of a column for a heading: "price (EUR)" becomes price_EUR. A valid name
-// stays.
-std::string column_for_heading(std::string_view heading);
+// Returns distinct, valid names of columns for headings: "price (EUR)" becomes price_EUR, and
+// "Größe" Grosse. A valid name stays.
+std::vector<std::string> columns_for_headings(const std::vector<std::string>& headings);
 
 // Infers the column types and the primary key of a table from the rows of a file.
 class TableGuess {
  public:
   explicit TableGuess(const std::vector<std::string>& names);
 
-  // Takes a row with one value for each name into account.
+  // Takes a row of TableFile::values() into account.
   void add(const SqlValues& row);
   // Returns whether a column of the file can be the key. That is the column `id`, or else the first
   // one, if its values are distinct integers or texts. Otherwise the table gets generated ids.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <set>
 
+#include "common/base/config/nearest.h"
+#include "common/base/text/text.h"
 #include "common/formats/text.h"
 
 namespace dunlin::formats {
@@ -21,6 +23,14 @@ std::string_view trimmed(std::string_view text, char delimiter) {
   skip_blanks(text, delimiter);
   while (!text.empty() && is_blank(text.back(), delimiter)) text.remove_suffix(1);
   return text;
+}
+
+// The key `time` is a column's name, or several names that are separated by blanks.
+std::vector<std::string> time_names(const std::string& key, const std::vector<std::string>& names) {
+  if (key.empty()) return {};
+  CsvRow parts;
+  if (find_column(names, key) < names.size() || !parts.split(key, ' ').ok()) return {key};
+  return {parts.cells().begin(), parts.cells().end()};
 }
 
 }  // namespace
@@ -73,11 +83,61 @@ char delimiter_of(std::string_view line) {
   return ',';
 }
 
+std::vector<std::string> column_names(std::span<const std::string_view> cells, bool is_header) {
+  while (is_header && !cells.empty() && cells.back().empty()) cells = cells.first(cells.size() - 1);
+  std::vector<std::string> names;
+  for (const std::string_view cell : cells) {
+    std::string name(unescape_formula(cell));
+    // A spreadsheet's heading may have several lines.
+    std::erase(name, '\r');
+    std::ranges::replace(name, '\n', ' ');
+    names.push_back(is_header && !name.empty() ? name
+                                               : "column_" + std::to_string(names.size() + 1));
+  }
+  return names;
+}
+
+std::size_t find_column(const std::vector<std::string>& names, const std::string& name) {
+  auto found = std::ranges::find(names, name);
+  if (found == names.end()) found = std::ranges::find(names, lower(name), lower);
+  return static_cast<std::size_t>(found - names.begin());
+}
+
+bool begins_like_export(const std::vector<std::string>& names) {
+  return names.size() > 2 && names[0] == "time" &&
+         (names[1] == "name" || names[1].starts_with("device_name"));
+}
+
+bool may_have_numbers(const FieldSpec& spec) {
+  return spec.inferred || (spec.field.type != FieldType::tag && spec.field.type != FieldType::text);
+}
+
+std::vector<std::size_t> CsvFormat::time_cells(const std::vector<std::string>& names) const {
+  std::vector<std::size_t> cells;
+  for (const std::string& name : time_names(time, names)) cells.push_back(find_column(names, name));
+  return cells;
+}
+
+Result<void> CsvFormat::check_columns(const std::vector<std::string>& names) const {
+  std::vector<std::string> wanted = time_names(time, names);
+  for (const auto& [column, spec] : columns) wanted.push_back(column);
+  wanted.insert(wanted.end(), tags.begin(), tags.end());
+  for (const std::string& name : wanted) {
+    if (find_column(names, name) < names.size()) continue;
+    return {Errc::not_found,
+            "there is no column " + excerpt(name) + config::did_you_mean(name, names)};
+  }
+  return {};
+}
+
 CsvFormat CsvFormat::from(config::Table& table, bool header_default) {
   CsvFormat format;
   format.time = table.text("time");
   format.time_format = TimeFormat::from(table);
-  if (!table.has("timezone")) format.format_without_zone = table.text("time_format", "auto");
+  format.time_pattern = table.text("time_format", "auto");
+  format.states_time = table.has("time");
+  format.states_zone = table.has("timezone");
+  format.states_header = table.has("header");
   format.header = table.boolean("header", header_default);
   format.skip_rows = table.integer("skip_rows", 0, 0, 1'000'000);
   if (table.has("delimiter")) {

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -40,16 +42,35 @@ class CsvRow {
 // Returns the first of tab, semicolon and comma that `line` has outside of quotes; else a comma.
 char delimiter_of(std::string_view line);
 
+// Passes the rows of a file to a function, from the first one on, until the function returns false.
+using FileRows = std::function<void(const std::function<bool(std::string_view row)>&)>;
+
+// What the parser of a file may know beyond its present row.
+struct WholeFile {
+  FileRows rows;
+  bool is_played = false;  // the rows get new times, so a column of times is an ordinary one
+};
+
+// Returns the names of the columns, given the cells of the first row. A column without a name is
+// called column_N.
+std::vector<std::string> column_names(std::span<const std::string_view> cells, bool is_header);
+// Returns the position of a name, or else of the name in another letter case, or names.size().
+std::size_t find_column(const std::vector<std::string>& names, const std::string& name);
+// Returns whether the columns begin like those of `dunlin reading export`: the time and the device.
+bool begins_like_export(const std::vector<std::string>& names);
+// Returns false if the user has made the column a text or a tag.
+bool may_have_numbers(const FieldSpec& spec);
+
 // The settings for parsing a CSV file; docs/reference/configuration.md describes them.
 //
-// The header is the first row that names all configured columns. Further rows count as header until
-// one has a digit in the time column. The first of these extra rows gives the units.
-//
-// The parser skips a byte-order mark, and reads text that is not UTF-8 as Latin-1.
+// The header is a row that names all configured columns. Further rows count as header until one has
+// a digit in the time column. The first of these extra rows gives the units.
 struct CsvFormat {
   std::string time;
   TimeFormat time_format;
-  std::string format_without_zone;  // the key `time_format`, or "" if `timezone` is set
+  std::string time_pattern = "auto";  // the key `time_format`
+  // Whether the user has set the keys `time`, `timezone` and `header`.
+  bool states_time = false, states_zone = false, states_header = false;
   std::vector<std::pair<std::string, FieldSpec>> columns;
   std::vector<std::string> tags;  // names of columns
   bool header = true;
@@ -59,6 +80,13 @@ struct CsvFormat {
 
   // Reads the CSV settings from a TOML table. Reports invalid ones through table.add_error().
   static CsvFormat from(config::Table& table, bool header_default);
+
+  // Returns whether the user has left the format of times open.
+  bool guesses_spelling() const { return time_pattern == "auto"; }
+  // Returns the positions of the time's columns; names.size() for a missing one.
+  std::vector<std::size_t> time_cells(const std::vector<std::string>& names) const;
+  // Returns `not_found` if a configured column is missing in `names`.
+  Result<void> check_columns(const std::vector<std::string>& names) const;
 };
 
 }  // namespace dunlin::formats

@@ -1,14 +1,11 @@
 #include "common/formats/csv_reader.h"
 
 #include <algorithm>
-#include <cstdio>
-#include <cstdlib>
 #include <set>
 
-#include "common/base/config/nearest.h"
 #include "common/base/text/text.h"
-#include "common/base/text/utf8.h"
 #include "common/core/log/limits.h"
+#include "common/formats/csv_sample.h"
 #include "common/formats/text.h"
 
 namespace dunlin::formats {
@@ -16,47 +13,10 @@ namespace dunlin::formats {
 namespace {
 
 constexpr std::size_t kHeaderRowsMax = 100;  // rows in which to look for the header
-
-std::string utf8_from_latin1(std::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (byte >= 0x80) out += static_cast<char>(0xc0 | byte >> 6);
-    out += static_cast<char>(byte < 0x80 ? byte : 0x80 | (byte & 0x3f));
-  }
-  return out;
-}
+constexpr std::size_t kWaitingBytesMax = 256 << 10;
 
 bool has_digit(std::string_view text) {
   return std::any_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
-}
-
-// Returns whether a text is an integer such as "1.021". Three dots may be an IP address.
-bool has_thousands(std::string_view text, char separator) {
-  if (text.starts_with('-') || text.starts_with('+')) text.remove_prefix(1);
-  if (text.size() < 5 || text.size() > 11 || text[0] == '0' || text[0] == separator) return false;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    const bool is_digit = text[i] >= '0' && text[i] <= '9';
-    if ((text.size() - i) % 4 == 0 ? text[i] != separator : !is_digit) return false;
-  }
-  return true;
-}
-
-// Returns the zone in a text such as "Date Time, GMT-07:00" or "Time (EDT)", or "".
-std::string zone_named_in(std::string_view text) {
-  for (const char* const start : {"GMT+", "GMT-", "UTC+", "UTC-"}) {
-    if (const std::size_t at = text.find(start); at != text.npos)
-      return std::string(text.substr(at, text.find_first_not_of("0123456789:", at + 4) - at));
-  }
-  constexpr std::string_view kZones =
-      " ACDT ACST ADT AEDT AEST AKDT AKST AST AWST BRT BST CDT CEST CET CST EDT EEST EET EST HKT "
-      "HST IST JST KST MDT MESZ MEZ MSK MST NZDT NZST PDT PST SAST SGT ";
-  while (!text.empty()) {
-    const std::string word(text.substr(0, text.find_first_of(" \t,;:_/()[]\"")));
-    if (kZones.find(' ' + word + ' ') != kZones.npos) return word;
-    text.remove_prefix(std::min(word.size() + 1, text.size()));
-  }
-  return "";
 }
 
 }  // namespace
@@ -69,47 +29,62 @@ Result<void> check_line_ends(std::string_view start) {
           R"(the lines end with only a carriage return; convert them with `tr '\r' '\n'`)"};
 }
 
-// Returns the columns that form the time. The key `time` is a column's name or several names
-// separated by blanks.
-std::vector<std::string> CsvReader::time_names(const std::vector<std::string>& names) const {
-  if (format_.time.empty()) return {};
-  if (std::find(names.begin(), names.end(), format_.time) != names.end()) return {format_.time};
-  CsvRow parts;
-  if (!parts.split(format_.time, ' ').ok()) return {format_.time};
-  return {parts.cells().begin(), parts.cells().end()};
+Error CsvReader::missing_columns() const {
+  const Result<void> complete = format_.check_columns(names_);
+  if (!complete.ok()) return {Errc::config, complete.error().context};
+  return {Errc::truncated, "the file has no row"};
 }
 
-Error CsvReader::missing_columns() const {
-  std::vector<std::string> wanted = time_names(names_);
-  for (const auto& [column, spec] : format_.columns) wanted.push_back(column);
-  wanted.insert(wanted.end(), format_.tags.begin(), format_.tags.end());
-  for (const std::string& name : wanted) {
-    if (std::find(names_.begin(), names_.end(), name) != names_.end()) continue;
-    return {Errc::config,
-            "there is no column " + excerpt(name) + config::did_you_mean(name, names_)};
+// Returns true once the file has a reading. Until then it keeps the lines.
+Result<bool> CsvReader::survey(std::string_view line, const WholeFile* file) {
+  const FileRows so_far = [&](const std::function<bool(std::string_view)>& take) {
+    if (std::ranges::all_of(waiting_, take)) take(line);
+  };
+  const bool guesses = !format_.states_time && (file == nullptr || !file->is_played);
+  early_ = CsvSurvey::of(file != nullptr ? file->rows : so_far, format_,
+                         guesses ? CsvSurvey::Time::if_evident : CsvSurvey::Time::as_configured);
+  waiting_bytes_ += line.size();
+  const bool gives_up = waiting_.size() > 2 * kHeaderRowsMax || waiting_bytes_ > kWaitingBytesMax;
+  if (early_.ok() && (early_->has_rows || gives_up)) {
+    DUNLIN_TRY(adopt(*early_));
+    return true;
   }
-  return {Errc::truncated, "the file has no row"};
+  if (!early_.ok() && (early_.error().code == Errc::config || gives_up))
+    return {Errc::config, early_.error().context};
+  waiting_.emplace_back(line);
+  return false;
+}
+
+// Completes the settings, and reads the lines that have waited. They have no reading.
+Result<void> CsvReader::adopt(CsvSurvey survey) {
+  needs_survey_ = false;
+  survey_ = std::move(survey);
+  format_.delimiter = survey_.delimiter;
+  format_.skip_rows = survey_.skip_rows;
+  if (survey_.has_rows) format_.time = survey_.time;
+  times_ = CsvTimes(format_, survey_);
+  Reading none;
+  for (const std::string& line : std::exchange(waiting_, {})) {
+    const Result<bool> read = read_row(line, none);
+    if (!read.ok() && read.error().code == Errc::config) return read.error();
+  }
+  return {};
 }
 
 // Returns `not_found` when a configured column is missing in `names`.
 Result<void> CsvReader::choose_columns(const std::vector<std::string>& names) {
-  const auto cell_of = [&](const std::string& name) {
-    return static_cast<std::size_t>(std::find(names.begin(), names.end(), name) - names.begin());
-  };
-  std::vector<std::size_t> times;
-  for (const std::string& name : time_names(names)) times.push_back(cell_of(name));
+  DUNLIN_TRY(format_.check_columns(names));
+  std::vector<std::size_t> times = format_.time_cells(names);
   std::vector<Column> columns;
-  for (const auto& [name, spec] : format_.columns) columns.push_back({cell_of(name), spec});
-  const bool complete =
-      std::ranges::all_of(format_.tags, [&](auto& tag) { return cell_of(tag) < names.size(); }) &&
-      std::all_of(times.begin(), times.end(), [&](auto cell) { return cell < names.size(); }) &&
-      std::all_of(columns.begin(), columns.end(), [&](auto& c) { return c.cell < names.size(); });
-  if (!complete) return {Errc::not_found, "a column is missing"};
+  for (const auto& [name, spec] : format_.columns)
+    columns.push_back({find_column(names, name), spec});
   std::set<std::string> taken;
   for (std::size_t i = 0; i < names.size() && format_.columns.empty(); ++i) {
     if (std::find(times.begin(), times.end(), i) != times.end()) continue;
     Column column{i, {{names[i], FieldType::text, "", 0}, true}};
-    if (std::ranges::count(format_.tags, names[i]) > 0) column.spec = {{names[i], FieldType::tag}};
+    for (const std::string& tag : format_.tags) {
+      if (find_column(names, tag) == i) column.spec = {{tag, FieldType::tag}};
+    }
     for (int n = 2; !taken.insert(column.spec.field.name).second; ++n) {
       column.spec.field.name = names[i] + "_" + std::to_string(n);
     }
@@ -119,6 +94,13 @@ Result<void> CsvReader::choose_columns(const std::vector<std::string>& names) {
     return {Errc::config, std::to_string(columns.size()) +
                               " columns are selected, but a stream has 1 to 256 fields"};
   }
+  for (Column& column : columns) {
+    if (column.cell < survey_.columns.size()) column.seen = survey_.columns[column.cell];
+    std::string& unit = column.spec.field.unit;
+    if (survey_.is_export || !may_have_numbers(column.spec)) column.seen.unit.clear();
+    if (unit.empty()) unit = column.seen.unit;
+    if (unit != column.seen.unit) column.seen.unit.clear();
+  }
   width_ = names.size();
   time_cells_ = std::move(times);
   columns_ = std::move(columns);
@@ -126,13 +108,7 @@ Result<void> CsvReader::choose_columns(const std::vector<std::string>& names) {
 }
 
 std::vector<std::string> CsvReader::names_in_row() const {
-  std::vector<std::string> names;
-  for (std::size_t i = 0; i < row_.cells().size(); ++i) names.emplace_back(cell(i));
-  while (format_.header && !names.empty() && names.back().empty()) names.pop_back();
-  for (std::size_t i = 0; i < names.size(); ++i) {
-    if (!format_.header || names[i].empty()) names[i] = "column_" + std::to_string(i + 1);
-  }
-  return names;
+  return column_names(row_.cells(), format_.header);
 }
 
 // Returns whether the current row is a header with other columns than the known ones.
@@ -152,7 +128,7 @@ CsvReader::Likeness CsvReader::likeness_without_time() {
     const std::string_view text = cell(i);
     if (text.empty()) continue;
     const bool is_known = std::find(names_.begin(), names_.end(), text) != names_.end();
-    if (parse_real(without_blanks(number(text)))) return Likeness::reading;
+    if (is_number(text)) return Likeness::reading;
     if (!is_known && (is_missing(text) || !words.insert(text).second)) return Likeness::reading;
     if (is_known) ++known;
   }
@@ -163,58 +139,16 @@ CsvReader::Likeness CsvReader::likeness_without_time() {
   return known > 1 || displaced > 1 ? Likeness::doubtful : Likeness::reading;
 }
 
-// Looks for a zone in a title, or in a table above the readings as Open-Meteo writes it.
-void CsvReader::note_zone_above_header(std::string_view line) {
-  if (stated_zone_.empty()) stated_zone_ = zone_named_in(line);
-  if (const std::optional<int> seconds = number_from<int>(cell(offset_cell_))) {
-    char zone[32];
-    std::snprintf(zone, sizeof zone, "UTC%c%02d:%02d", *seconds < 0 ? '-' : '+',
-                  std::abs(*seconds / 3600), std::abs(*seconds / 60 % 60));
-    stated_zone_ = zone;
-  }
-  offset_cell_ = SIZE_MAX;
-  for (std::size_t i = 0; i < row_.cells().size(); ++i) {
-    if (cell(i) == "utc_offset_seconds") offset_cell_ = i;
-  }
-}
-
-// Refuses the default of UTC if the zone that the file states gives the current row another time.
-Result<void> CsvReader::check_zone(std::int64_t time_us) {
-  // London has UTC only in winter, so check each further hour if the first row has stated a zone.
-  const std::int64_t hour = time_us / 3'600'000'000;
-  if (!below_header_ && zone_hour_.value_or(hour) == hour) return {};
-  std::string name = zone_named_in(format_.time);
-  if (name.empty()) name = stated_zone_;
-  for (std::size_t i = 0; i < names_.size() && name.empty(); ++i) {
-    const std::string column = lower(names_[i]);
-    if (column.starts_with("tz") || (column.starts_with("time") && column.ends_with("zone")))
-      name = TimeZone::from(cell(i)).ok() ? std::string(cell(i)) : zone_named_in(cell(i));
-  }
-  if (name.empty() || format_.format_without_zone.empty()) return {};
-  Result<TimeZone> zone = TimeZone::from(name);
-  // For an abbreviation, any offset shows whether the time depends on the zone.
-  if (!zone.ok() && name.find_first_of("+-") == name.npos) zone = TimeZone::from("+01:00");
-  if (!zone.ok()) return {};
-  DUNLIN_ASSIGN(const TimeFormat stated, TimeFormat::from(format_.format_without_zone, *zone));
-  DUNLIN_ASSIGN(const std::int64_t stated_us, stated.parse(time_text_));
-  if (stated_us == time_us) {
-    zone_hour_ = hour;
-    return {};
-  }
-  return {Errc::config,
-          "the file states the zone " + name +
-              "; name the zone of its times with --timezone, or with `timezone` in an input"};
-}
-
 // Refuses a row whose hour contradicts an AM or PM in the next cell.
 Result<void> CsvReader::check_half_of_day() const {
-  const std::size_t next = time_cells_.back() + 1, colon = time_text_.find(':');
-  if (cell(next).size() != 2 || colon == time_text_.npos) return {};
+  const std::string_view time = times_.text();
+  const std::size_t next = time_cells_.back() + 1, colon = time.find(':');
+  if (cell(next).size() != 2 || colon == time.npos) return {};
   const std::string half = lower(cell(next));
   if (half != "am" && half != "pm") return {};
   const auto column = std::ranges::find(columns_, next, &Column::cell);
   if (column != columns_.end() && !column->spec.inferred) return {};  // the user knows it
-  const std::string_view before = std::string_view(time_text_).substr(0, colon);
+  const std::string_view before = time.substr(0, colon);
   const int hour =
       number_from<int>(before.substr(before.find_last_not_of("0123456789") + 1)).value_or(0);
   if (half == "am" ? hour != 12 : hour >= 12) return {};
@@ -226,27 +160,12 @@ Result<void> CsvReader::check_half_of_day() const {
 // Refuses a number such as 1.021 if the rows so far suggest that it may mean 1021.
 Result<void> CsvReader::check_decimal_sign() {
   for (const Column& column : columns_) {
-    const FieldType type = column.spec.field.type;
-    if (!column.spec.inferred && (type == FieldType::tag || type == FieldType::text)) continue;
-    const std::string_view text = without_blanks(cell(column.cell));
-    const std::size_t sign = text.find_last_of(".,");
-    if (sign == text.npos || !parse_real(number(text))) continue;
-    if (text[sign] == ',') {
-      saw_comma_ = true;
-      if (has_thousands(text, ',')) doubtful_comma_ = text;
-    } else if (has_thousands(text, '.')) {
-      doubtful_point_ = text;
-    } else {
-      saw_point_ = true;
-    }
+    std::string_view text = cell(column.cell);
+    if (const auto quantity = column.seen.unit.empty() ? std::nullopt : split_quantity(text))
+      text = quantity->number;
+    if (is_respelled(column, text)) survey_.numbers.note(text);
   }
-  std::string_view doubtful;
-  if (saw_comma_ || (delimiter_ == ';' && !saw_point_)) doubtful = doubtful_point_;
-  if (doubtful.empty() && saw_point_) doubtful = doubtful_comma_;
-  if (doubtful.empty()) return {};
-  return {Errc::config, excerpt(doubtful) +
-                            " may have a separator of thousands; name the decimal sign, \",\" or "
-                            "\".\", with --decimal, or with `decimal` in an input"};
+  return survey_.numbers.check();
 }
 
 // Tries to determine the columns from a line at the start of the input. Returns true if that line
@@ -258,11 +177,8 @@ Result<bool> CsvReader::begin(std::string_view line) {
   std::vector<std::string> names = names_in_row();
   if (names.empty()) return false;
   // No configured name confirms this header, and a truncated file begins with a reading.
-  const auto is_number = [this](const std::string& name) {
-    return parse_real(without_blanks(number(name))).has_value();
-  };
   if (is_file_ && format_.time.empty() && format_.columns.empty() && format_.tags.empty() &&
-      std::ranges::any_of(names, is_number)) {
+      std::ranges::any_of(names, [this](const std::string& name) { return is_number(name); })) {
     return {Errc::config,
             "the header has a number; if this row is a reading, add a header or set `header` to "
             "false, and otherwise list the columns"};
@@ -274,10 +190,27 @@ Result<bool> CsvReader::begin(std::string_view line) {
     return !format_.header;
   }
   if (chosen.error().code != Errc::not_found) return chosen.error();
-  note_zone_above_header(line);
   if (names.size() > names_.size()) names_ = std::move(names);
   if (!format_.header || ++headless_ == kHeaderRowsMax) return missing_columns();
   return false;
+}
+
+// Makes a column of a program's output the time, if the current row has a time of a known zone
+// there.
+Result<void> CsvReader::take_evident_time() {
+  if (format_.states_time || !format_.time.empty()) return {};
+  for (std::size_t i = 0; i < names_.size(); ++i) {
+    const auto column = std::ranges::find(columns_, i, &Column::cell);
+    const bool is_free = column == columns_.end() ||
+                         (format_.columns.empty() && column->spec.inferred && columns_.size() > 1);
+    if (!is_free || (i > 0 && time_hint_in(names_[i]) == 0) || !cell(i).contains(':') ||
+        !format_.time_format.parse(cell(i)).ok() ||
+        (!format_.states_zone && format_.time_format.is_local(cell(i))))
+      continue;
+    format_.time = names_[i];
+    return choose_columns(names_);
+  }
+  return {};
 }
 
 // Returns whether the current row is an extra header row, such as one that lists units.
@@ -287,60 +220,73 @@ bool CsvReader::is_units_row() {
     return false;
   }
   // A row that has numbers is a reading with a missing time, so it is not part of the header.
-  for (const Column& column : columns_) {
-    NamedValue value;
-    guess_value(number(cell(column.cell)), value);
-    if (value.cell.kind != Cell::Kind::missing && value.cell.kind != Cell::Kind::text) return false;
-  }
+  if (std::ranges::any_of(columns_,
+                          [this](const Column& each) { return is_number(cell(each.cell)); }))
+    return false;
   for (Column& column : columns_) {
     if (column.spec.field.type == FieldType::tag) continue;
     const std::string_view unit = cell(column.cell);
     std::string& known = column.spec.field.unit;
-    if (!has_units_ && known.empty() && unit.size() <= kNameBytesMax) known = unit;
+    if (!has_units_ && known.empty() && !is_missing(unit) && unit.size() <= kNameBytesMax)
+      known = unit;
   }
   return has_units_ = true;
 }
 
 Result<std::int64_t> CsvReader::time_of_row(std::optional<Duration>* repeats_after) {
-  time_text_.clear();
-  for (const std::size_t at : time_cells_) {
-    if (!time_text_.empty()) time_text_ += ' ';
-    time_text_ += cell(at);
-  }
-  return format_.time_format.parse(time_text_, repeats_after);
+  return times_.parse(row_.cells(), time_cells_, repeats_after);
 }
 
-// Converts "1.021,5" to "1021.5" if the format has decimal commas. Converts "1.021" to "1021" only
-// if the user has named the decimal sign.
-std::string_view CsvReader::number(std::string_view text) {
-  if (format_.decimal_comma.value_or(false) && has_thousands(without_blanks(text), '.')) {
-    number_.assign(text);
-    std::erase(number_, '.');
+bool CsvReader::is_number(std::string_view text) const {
+  return parse_real(without_blanks(text)) || (decimal_comma_ && plain_number(text, ','));
+}
+
+// Returns whether the survey's knowledge of numbers applies to a cell. Among words, only the plain
+// decimal comma counts.
+bool CsvReader::is_respelled(const Column& column, std::string_view text) const {
+  if (!is_file_ || survey_.is_export || !may_have_numbers(column.spec)) return false;
+  if (!column.seen.has_words) return true;
+  return decimal_comma_ && !text.ends_with('-') &&
+         text.find_first_not_of("0123456789.,+-eE") == text.npos;
+}
+
+// Returns a column's cell, with a number in the form of number.h. The view is valid until the next
+// call.
+std::string_view CsvReader::number(const Column& column, Reading& out) {
+  const std::string_view text = cell(column.cell);
+  if (const auto quantity = column.seen.unit.empty() ? std::nullopt : split_quantity(text)) {
+    if (quantity->unit != column.seen.unit) {
+      out.complain({Errc::malformed, column.spec.field.name + ": " + excerpt(text) +
+                                         " has another unit than " + column.seen.unit});
+      return text;
+    }
+    number_ = survey_.numbers.plain(quantity->number);
+    if (quantity->exponent != 0) number_.append("e").append(std::to_string(quantity->exponent));
     return number_;
   }
-  if (!decimal_comma_ || std::count(text.begin(), text.end(), ',') != 1) return text;
-  if (without_blanks(text).find_first_not_of("0123456789.,+-eE") != std::string_view::npos)
+  if (is_respelled(column, text)) return survey_.numbers.plain(text);
+  // A program's output cannot be surveyed, so only the settings and the delimiter count.
+  if (!decimal_comma_ || !may_have_numbers(column.spec) ||
+      (!format_.decimal_comma && !text.contains(',')) || text.ends_with('-') ||
+      text.find_first_not_of("0123456789.,+-eE ") != text.npos)
     return text;
-  const std::size_t comma = text.find(',');
-  if (text.find('.', comma) != std::string_view::npos) return text;
-  number_.assign(text.substr(0, comma));
-  std::erase(number_, '.');
-  number_ += '.';
-  number_ += text.substr(comma + 1);
+  number_ = plain_number(text, ',').value_or(std::string(text));
   return number_;
 }
 
-Result<bool> CsvReader::read(std::string_view line, Reading& out) {
+Result<bool> CsvReader::read(std::string_view line, Reading& out, const WholeFile* file) {
   out.time_us.reset();
   out.repeats_after.reset();
   out.complaint.reset();
-  if (lines_++ == 0) {
-    if (line.starts_with("\xff\xfe") || line.starts_with("\xfe\xff"))
-      return Error{Errc::config, "the file is UTF-16; convert it to UTF-8 or Latin-1"};
-    if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
+  if (needs_survey_) {
+    DUNLIN_ASSIGN(const bool has_rows, survey(line, file));
+    if (!has_rows) return false;
   }
-  if (lines_ <= format_.skip_rows) return false;
-  if (!is_utf8(line)) line = utf8_ = utf8_from_latin1(line);
+  return read_row(line, out);
+}
+
+Result<bool> CsvReader::read_row(std::string_view line, Reading& out) {
+  if (++lines_ <= format_.skip_rows) return false;
   if (!ready()) {
     DUNLIN_ASSIGN(const bool reading, begin(line));
     if (!reading) return false;
@@ -378,12 +324,12 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
     out.complaint = std::move(wrong);
   }
   if (below_header_ && is_units_row()) return false;
+  if (!is_file_ && !std::exchange(sought_time_, true)) DUNLIN_TRY(take_evident_time());
   if (!time_cells_.empty()) {
     DUNLIN_ASSIGN(out.time_us, time_of_row(&out.repeats_after));
-    if (is_file_) DUNLIN_TRY(check_zone(*out.time_us));
     if (is_file_) DUNLIN_TRY(check_half_of_day());
   }
-  if (is_file_ && decimal_comma_ && !format_.decimal_comma) DUNLIN_TRY(check_decimal_sign());
+  if (is_file_) DUNLIN_TRY(check_decimal_sign());
   below_header_ = false;
   read_values(out);
   return true;
@@ -398,13 +344,17 @@ void CsvReader::read_values(Reading& out) {
     const FieldSpec& spec = columns_[i].spec;
     NamedValue& value = out.values[i];
     const std::string_view raw = cell(columns_[i].cell);
-    const std::string_view text = spec.field.type == FieldType::tag ? raw : number(raw);
+    const std::string_view text = number(columns_[i], out);
     if (time_cells_.empty() && !columns_[i].had_number)
       columns_[i].had_number = parse_real(without_blanks(text)).has_value();
     if (spec.inferred) {
-      const bool quoted = !raw.empty() && row_.is_quoted(columns_[i].cell);
+      const bool quoted =
+          !raw.empty() && row_.is_quoted(columns_[i].cell) && columns_[i].seen.unit.empty();
       quoted ? guess_quoted_value(text, value) : guess_value(text, value);
-      if (value.cell.kind == Cell::Kind::text) value.text = raw;
+      if (value.cell.kind != Cell::Kind::text) continue;
+      // A spreadsheet saves true as TRUE.
+      const bool is_truth = is_file_ && !survey_.is_export && (raw == "TRUE" || raw == "FALSE");
+      value.text = is_truth ? lower(raw) : std::string(raw);
       continue;
     }
     value.field.type = spec.field.type;
@@ -420,12 +370,16 @@ std::string_view CsvReader::cell(std::size_t at) const {
 }
 
 bool CsvReader::goes_on(std::string_view line) {
+  if (needs_survey_ && early_.ok() && !format_.time.empty() && !adopt(*early_).ok()) return false;
   return ready() && format_.header && !time_cells_.empty() && row_.split(line, delimiter_).ok() &&
          row_.cells().size() == width_ && time_of_row().ok();
 }
 
 Result<void> CsvReader::finish() const {
-  return ready() ? Result<void>() : missing_columns();
+  if (!needs_survey_) return ready() ? Result<void>() : missing_columns();
+  if (early_.ok()) return {};
+  const Error& error = early_.error();
+  return {error.code == Errc::truncated ? Errc::truncated : Errc::config, error.context};
 }
 
 }  // namespace dunlin::formats

@@ -85,7 +85,7 @@ class CsvParser final : public Parser {
   Result<Readings> parse(std::string_view line, const Context& context) override {
     has_text_ = has_text_ || !line.empty();
     reading_.stream = context.stream;
-    DUNLIN_ASSIGN(const bool found, rows_.read(line, reading_));
+    DUNLIN_ASSIGN(const bool found, rows_.read(line, reading_, context.file));
     return Readings(&reading_, found ? 1 : 0);
   }
   // Only a file must not be empty.
@@ -106,7 +106,8 @@ class CsvParser final : public Parser {
 
 DataFormat csv_format(config::Table& table, Source source) {
   const CsvFormat csv = CsvFormat::from(table, source == Source::file);
-  if (csv.time.empty()) TimeFormat::refuse_keys(table);
+  if (csv.time.empty() && (csv.states_time || source != Source::file))
+    TimeFormat::refuse_keys(table);
   return {.make_parser = parsers_of<CsvParser>(csv, source),
           .time_settings = {csv.time, table.text("time_format"), table.text("timezone"),
                             table.text("decimal")}};

@@ -10,14 +10,17 @@
 
 namespace dunlin::formats {
 
+struct WholeFile;
+
 // Turns the lines of one source, such as a file or a connection, into readings. For one thread.
 class Parser {
  public:
   virtual ~Parser() = default;
 
   struct Context {
-    const std::string& stream;  // the stream of readings that name none
-    std::int64_t now_us = 0;    // for relative times
+    const std::string& stream;        // the stream of readings that name none
+    std::int64_t now_us = 0;          // for relative times
+    const WholeFile* file = nullptr;  // set if the source is a file
   };
   // Returns the readings that this line completes. They stay valid until the next call. After the
   // error `config` the source does not fit the settings; after others the next line may follow.

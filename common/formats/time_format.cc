@@ -1,11 +1,13 @@
 #include "common/formats/time_format.h"
 
+#include <algorithm>
 #include <cmath>
 #include <ctime>
 #include <optional>
 #include <utility>
 
 #include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/formats/reading.h"
 #include "common/formats/text.h"
 
@@ -29,6 +31,18 @@ std::string iso_from_compact(std::string_view text) {
     iso += at < 8 ? '-' : at == 8 ? 'T' : ':';
     iso += text.substr(at, 2);
   }
+  return iso;
+}
+
+// Rewrites the days of a spreadsheet as ISO 8601 without a zone. Returns "" for other texts.
+std::string iso_from_days(std::string_view text) {
+  constexpr double kDayOf1970 = 25'569, kDayMax = 200'000, kMillisPerDay = 86'400'000;
+  std::string number(text);
+  std::ranges::replace(number, ',', '.');
+  const double days = parse_real(number).value_or(0);
+  if (days < 1 || days > kDayMax) return "";
+  std::string iso = utc_text(std::llround((days - kDayOf1970) * kMillisPerDay) * 1000);
+  iso.pop_back();
   return iso;
 }
 
@@ -101,11 +115,12 @@ Result<TimeFormat> TimeFormat::from(std::string_view text, TimeZone zone) {
                                                                 {"unix_us", TimeUnit::micros},
                                                                 {"unix_ns", TimeUnit::nanos}};
   TimeFormat format;
+  format.zone_ = zone;
   format.parser_ = TimeParser(zone);
   format.text_ = text;
   if (text == "auto") return format;
-  if (text == "iso8601") {
-    format.kind_ = Kind::text;
+  if (text == "iso8601" || text == "spreadsheet") {
+    format.kind_ = text == "iso8601" ? Kind::text : Kind::spreadsheet;
     return format;
   }
   for (const auto& [name, unit] : kNumbers) {
@@ -123,8 +138,14 @@ Result<TimeFormat> TimeFormat::from(std::string_view text, TimeZone zone) {
     return {Errc::invalid_argument, "the time format " + excerpt(text) + " has an unknown % part"};
   return {Errc::invalid_argument,
           "unknown time format " + excerpt(text) +
-              " (auto, unix, unix_ms, unix_us, unix_ns, iso8601 or a pattern "
+              " (auto, unix, unix_ms, unix_us, unix_ns, iso8601, spreadsheet or a pattern "
               "such as \"%Y-%m-%d %H:%M:%S\")"};
+}
+
+Result<TimeFormat> TimeFormat::with_format(std::string_view text) const {
+  DUNLIN_ASSIGN(TimeFormat other, from(text, zone_));
+  other.zone_unknown_ = zone_unknown_;
+  return other;
 }
 
 bool TimeFormat::is_local(std::string_view text) const {
@@ -138,11 +159,13 @@ Result<std::int64_t> TimeFormat::parse(std::string_view text,
                                        std::optional<Duration>* repeats_after) const {
   text = without_blanks(text);
   if (zone_unknown_ && repeats_after != nullptr && is_local(text)) *repeats_after = kZoneUnknown;
-  const std::string iso = kind_ == Kind::automatic ? iso_from_compact(text) : "";
+  const std::string iso = kind_ == Kind::automatic     ? iso_from_compact(text)
+                          : kind_ == Kind::spreadsheet ? iso_from_days(text)
+                                                       : "";
   if (!iso.empty()) {
     if (const auto time = parser_.parse(iso, repeats_after)) return *time;
   }
-  if (kind_ != Kind::text) {
+  if (kind_ == Kind::automatic || kind_ == Kind::number) {
     // Do not use a double, which cannot hold 1700000000.123456 exactly.
     if (const auto number = parse_decimal(text)) return micros_from(*number, unit_);
   }

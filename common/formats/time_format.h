@@ -25,6 +25,7 @@ Result<std::int64_t> micros_from(DecimalNumber count, TimeUnit unit);
 //
 //   auto      ISO 8601, 20260131[2359[59]], or a number whose size tells its unit (TimeUnit)
 //   unix, unix_ms, unix_us, unix_ns   a number since 1970, fractions allowed, exact
+//   spreadsheet   local days since 30 December 1899, as Excel counts them; rounded to milliseconds
 //   iso8601, or a pattern such as "%d.%m.%Y"; see TimeParser
 class TimeFormat {
  public:
@@ -41,6 +42,9 @@ class TimeFormat {
   // Reports `time_format` as an error. Call it if the input has no `time`.
   static void refuse_keys(config::Table& table);
 
+  // Returns another format in the same zone. Fails like from().
+  Result<TimeFormat> with_format(std::string_view text) const;
+
   // Returns `malformed` when `text` does not follow the format or is beyond the year 9999.
   // TimeZone::to_utc() explains `repeats_after`.
   Result<std::int64_t> parse(std::string_view text,
@@ -49,9 +53,10 @@ class TimeFormat {
   bool is_local(std::string_view text) const;
 
  private:
-  enum class Kind : std::uint8_t { automatic, number, text };
+  enum class Kind : std::uint8_t { automatic, number, spreadsheet, text };
   Kind kind_ = Kind::automatic;
   TimeUnit unit_ = TimeUnit::by_size;
+  TimeZone zone_;
   TimeParser parser_;
   std::string text_ = "auto";
   bool zone_unknown_ = false;

@@ -53,6 +53,8 @@ class InputSink : public BatchSink {
     std::string node, folder;
     // Set by a test (trial.h). The driver must leave no trace, and take nothing from the agent.
     bool trial = false;
+    // Set by an import, which would store other readings each time if it made times up.
+    bool needs_times = false;
     // The beginning of the paths of this input's own files. It stays when the settings change.
     std::string memory = {};
     bool joins_sources = false;  // the owner wants one series for all senders and files

@@ -63,6 +63,25 @@ Result<std::string_view> decoded_line(TextDecoder& decoder, const Result<std::st
   return error;
 }
 
+void read_rows_again(int file, const std::string& encoding, const Parser& parser, bool may_grow,
+                     const std::function<bool(std::string_view)>& take) {
+  TextDecoder decoder(encoding);
+  LineSplitter lines(kFileLineBytesMax, std::bind_front(&Parser::csv_delimiter, &parser));
+  bool goes_on = true;
+  const LineSplitter::OnLine on_line = [&](std::uint64_t, const Result<std::string_view>& bytes) {
+    const Result<std::string_view> line = decoded_line(decoder, bytes);
+    goes_on = goes_on && (!line.ok() || take(*line));
+  };
+  std::string buffer(16 << 10, '\0');
+  for (off_t at = 0; goes_on;) {
+    const ssize_t n = pread(file, buffer.data(), buffer.size(), at);
+    if (n <= 0) break;
+    at += n;
+    lines.feed(decoder.splittable({buffer.data(), static_cast<std::size_t>(n)}), on_line);
+  }
+  may_grow ? lines.release(on_line) : lines.finish(on_line);
+}
+
 std::string format_key(config::Table& table) {
   return table.choice("format", "json", DataFormat::names());
 }
@@ -119,7 +138,8 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
   if (is_fresh) piece_arrival_ = arrival_ ? *arrival_ : sink_.now();
   Stamp& stamp = *piece_arrival_;
   const Result<std::span<Reading>> readings =
-      line.ok() ? parser_->parse(*line, {stream_, stamp.time_us}) : line.error();
+      line.ok() ? parser_->parse(*line, {stream_, stamp.time_us, file_ ? &*file_ : nullptr})
+                : line.error();
   if (const std::optional<Error> dropped = parser_->take_dropped()) report(where(), *dropped);
   if (!readings.ok()) {
     report(where(), readings.error());
@@ -206,6 +226,13 @@ Result<ReadState> Intake::read_some(int fd) {
   if (read == ReadState::end) DUNLIN_TRY(finish());
   DUNLIN_TRY(streams_.flush(sink_));
   return read;
+}
+
+Result<void> Intake::read_file(int fd, const std::string& encoding, const std::stop_token& stop) {
+  file_ = {[this, fd, encoding](const std::function<bool(std::string_view)>& take) {
+    read_rows_again(fd, encoding, *parser_, true, take);
+  }};
+  return read_all(fd, stop);
 }
 
 Result<void> Intake::read_all(int fd, const std::stop_token& stop) {

@@ -6,6 +6,7 @@
 
 #include "common/base/text/encoding.h"
 #include "common/core/log/tags.h"
+#include "common/formats/csv_layout.h"
 #include "common/formats/lines.h"
 #include "common/formats/parser.h"
 #include "common/ingest/streams.h"
@@ -13,7 +14,7 @@
 
 namespace dunlin::inputs {
 
-inline constexpr std::size_t kLineBytesMax = 64 * 1024;
+inline constexpr std::size_t kLineBytesMax = 64 * 1024, kFileLineBytesMax = 1 << 20;
 
 // The format of an input that receives bytes, and the stream of readings that name none.
 struct InputFormat {
@@ -44,6 +45,11 @@ enum class ReadState { some, nothing, end };
 // `io` with a text that starts with `place`. The bytes go through `decoder`, unless it is null.
 Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
                              const LineSplitter::OnLine& on_line, TextDecoder* decoder = nullptr);
+
+// Implements FileRows for an open file, and leaves its read position alone. If the file `may_grow`,
+// a last row without a line end is left out.
+void read_rows_again(int file, const std::string& encoding, const Parser& parser, bool may_grow,
+                     const std::function<bool(std::string_view)>& take);
 
 // Turns the bytes of one source, such as a connection or a message, into readings of `streams`.
 // Reports a malformed line as "place:number". Lines are limited to 64 KiB; the rest of a longer one
@@ -100,6 +106,8 @@ class Intake {
 
   // Reads until the end of the input or until `stop`.
   Result<void> read_all(int fd, const std::stop_token& stop);
+  // Does the same with a regular file, in which the parser may look ahead.
+  Result<void> read_file(int fd, const std::string& encoding, const std::stop_token& stop);
 
  private:
   void report(const std::string& where, const Error& error);
@@ -118,6 +126,7 @@ class Intake {
   InputSink& sink_;
   std::optional<Stamp> arrival_;
   std::optional<Stamp> piece_arrival_;  // the last clock reading for the present read()
+  std::optional<WholeFile> file_;
   Tags tags_;
   std::function<void(Reading&)> amend_;
   IsNew is_new_;

@@ -13,7 +13,7 @@ void dunlin::fuzz::take(ByteView input) {
   const auto file = cli::InputFile::open("/proc/self/fd/" + std::to_string(memory.get()));
   if (!file.ok()) return;
   const cli::FileFormat format = cli::format_of_file((*file)->peek().value());
-  if (format == cli::FileFormat::csv) return;
+  if (format == cli::FileFormat::csv || format == cli::FileFormat::json) return;
   const auto post = [](const cli::Destination::Batch& batch) {
     cli::LineCounts counts;
     cli::PointLine line;

@@ -65,7 +65,7 @@ void scan_file(const std::string& path, const InputFormat& format, const std::st
     if (!reading.has_tags()) take(reading);
     return false;
   });
-  (void)Intake(format, path, streams, sink).read_all(file.get(), stop);
+  (void)Intake(format, path, streams, sink).read_file(file.get(), format.data.encoding, stop);
 }
 
 }  // namespace

@@ -29,6 +29,10 @@ def test_a_gateway_gives_its_group_history_influxql_and_alerts_but_no_orders(rig
         peer.awaits("SELECT (SELECT count(*) FROM kv), (SELECT count(*) FROM fleet_settings), count(*) FROM fleet_rules",
                     [[1, 0, 0]])
 
+    (rig.folder / "parts.csv").write_text("name;price\nfuse;1,50\n")
+    house.dunlin("table", "import", "parts", "parts.csv", "--yes", "--wait", "peers=1")
+    shed.awaits("SELECT name, price FROM parts", [["fuse", 1.5]])
+
     # A correction is data, so it reaches every peer.
     house.dunlin("reading", "delete", "air", "--where", "temperature > 41.9", "--yes")
     for peer in (shed, other):

@@ -27,6 +27,44 @@ TEST(ImportCommand, TakesManyFilesAndGoesOnAfterABadOne) {
             2);
 }
 
+TEST(ImportCommand, TakesJsonOtherEncodingsAndTheUsersZone) {
+  const test::TempDir folder;
+  test::Member home(folder, {.name = "home", .gateway = true});
+  DUNLIN_ASSERT_OK(home.start());
+  const auto import = [&](const std::string& text, const std::string& options = "") {
+    folder.write("file", text);
+    return run_shell(
+        folder,
+        "TZ=America/Chicago dunlin reading import file --stream a --yes --config home.toml " +
+            options);
+  };
+  // Each file has one reading at 12:00 UTC.
+  const std::string local = "at;v\n21.07.2025 07:00;1\n", ansi = "at,v,\x80\n1753099200,2,1\n";
+  EXPECT_THAT(import(local), HasSubstr("zone: America/Chicago"));
+  EXPECT_THAT(import(ansi), HasSubstr("--encoding"));
+  EXPECT_THAT(import(ansi, "--encoding windows-1252"), HasSubstr("€"));
+  import("at (UTC),v\n2025-07-21 12:00,3\n");
+  import("2025-07-21 07:00,4\n", "--column column_2=v");
+  import(R"({"time":1753099200,"stream":"a","fields":{"v":5}})");
+  import("[\n {\"seen\": \"2025-07-21 07:00\",\n  \"v\": 6}\n]\n");
+  import(R"({"made":"2026-01-01T00:00Z","data":{"rows":[{"ms":1753099200000,"v":7}]}})");
+  import(R"([{"bn":"a","n":"v","t":1753099200,"v":8}])");
+  import("2025-07-21 07:00 v=9\n", R"(--pattern '(?P<time>.*) v=(?P<v>.*)')");
+  EXPECT_THAT(import(R"({"at":"2025-07-21T12:00Z","v":10})"
+                     "\n"
+                     R"({"v":11})"),
+              HasSubstr("has no time"));
+  EXPECT_EQ(home.sql_integer("SELECT count(DISTINCT v) FROM a WHERE time = 1753099200000000"), 10);
+  EXPECT_EQ(home.sql_integer("SELECT count(*) FROM a"), 10);
+
+  std::string large = R"({"site":"mill","rows":[)";
+  for (int i = 0; i < 3000; ++i)
+    large += R"({"at":)" + std::to_string(1'700'000'000 + i) + R"(,"v":0)" + std::string(100, ' ') +
+             "},";
+  large.back() = ']';
+  EXPECT_THAT(import(large + "}"), HasSubstr("3000 readings were stored"));
+}
+
 TEST(ImportCommand, ReadsEverythingThatExportWrites) {
   DUNLIN_START_MOSQUITTO(broker);
   const test::TempDir folder;

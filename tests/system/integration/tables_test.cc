@@ -399,7 +399,7 @@ TEST(SharedTables, AnImportTakesTabsAndSemicolonsWithDecimalCommas) {
   const std::string file = fleet.folder().file("parts.csv");
   std::ofstream(file) << "name;price\nfuse;1,50\npump;1.200\n";
   EXPECT_THAT(gateway.dunlin({"table", "import", "parts", file, "--yes"}).text,
-              testing::HasSubstr("1.200 is ambiguous"));
+              testing::HasSubstr("\"1.200\" is ambiguous"));
   std::ofstream(file) << "name;price;pins\r\nfuse;1,50;3,4\r\nlamp;2;\"a;b\"\r\n";
   EXPECT_THAT(gateway.dunlin({"table", "import", "parts", file, "--yes"}).text,
               HasSubstr("2 rows imported"));

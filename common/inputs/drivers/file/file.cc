@@ -28,7 +28,6 @@ namespace dunlin::inputs {
 namespace {
 
 using Clock = std::chrono::steady_clock;
-constexpr std::size_t kFileLineBytesMax = 1 << 20;
 constexpr std::chrono::seconds kFilePollEvery(1);  // how often to poll a file for new rows
 // In a file that grows, a quote that stays open for this long counts as a stray one.
 constexpr std::chrono::minutes kFileQuoteTimeout(1);
@@ -80,26 +79,6 @@ bool has_rotated_files(const std::filesystem::path& file) {
       return true;
   }
   return false;
-}
-
-// Returns the name of a column that seems to have the time of a row, or "".
-std::string unused_time_column(const Reading& row) {
-  const auto is_usual = [](const std::string& name) {
-    constexpr std::string_view kNames[] = {"time",     "timestamp", "ts",   "date",
-                                           "datetime", "zeit",      "datum"};
-    return std::ranges::count(kNames, std::string_view(lower(name))) > 0;
-  };
-  constexpr std::int64_t kYear2001 = 978'307'200'000'000;  // smaller numbers may be durations
-  for (const NamedValue& value : row.values) {
-    const bool is_text = value.cell.kind == Cell::Kind::text;
-    const bool leads =
-        is_text && &value == &row.values.front() && value.field.type != FieldType::tag;
-    if (leads && is_usual(value.text)) return value.text;  // the header is below a title
-    const Result<std::int64_t> time = TimeFormat().parse(value.text);
-    const bool is_time = time.ok() && *time > kYear2001;
-    if (is_usual(value.field.name) ? is_text || is_time : leads && is_time) return value.field.name;
-  }
-  return "";
 }
 
 // One run of the input, or its visit to one file of a pattern.
@@ -179,6 +158,13 @@ class Replay {
       return parser_->csv_delimiter(line, continues);
     });
     path_ = path;
+    whole_file_ = {[this, fd = file.get()](const std::function<bool(std::string_view)>& take) {
+                     read_rows_again(fd, options_.format.data.encoding, *parser_, options_.follow,
+                                     [&](std::string_view row) {
+                                       return !stop_.stop_requested() && take(row);
+                                     });
+                   },
+                   options_.is_played()};
     pass_ = pass;
     first_of_pass_ = true;
     other_file_ = identified_ = false;
@@ -324,7 +310,8 @@ class Replay {
       parser_ = std::move(former_parser_);
     if (skip_to_ && offset + kTimesBefore < skip_to_->offset) return {};
     const Result<std::span<Reading>> read =
-        line.ok() ? parser_->parse(*line, {options_.format.stream, now_.time_us}) : line.error();
+        line.ok() ? parser_->parse(*line, {options_.format.stream, now_.time_us, &whole_file_})
+                  : line.error();
     const std::optional<Error> dropped = parser_->take_dropped();
     bool lacks_zone = false;
     for (Reading& reading : read.ok() ? *read : std::span<Reading>()) {
@@ -351,12 +338,6 @@ class Replay {
     if (dropped) report(*dropped);
     if (!read.ok()) report(read.error());
     if (!read.ok() || read->empty()) return {};
-    if (!options_.is_played() && !identified_ && !read->front().time_us &&
-        parser_->csv_delimiter(*line, false)) {
-      if (const std::string column = unused_time_column(read->front()); !column.empty())
-        return {Errc::config, path_ + ": the rows would get the present time; set time = " +
-                                  excerpt(column) + ", or leave that column out with `columns`"};
-    }
     if (!options_.is_played() && !identified_)
       DUNLIN_TRY(identify(read->front().time_us.has_value()));
     if (was_read(offset)) return {};
@@ -371,6 +352,10 @@ class Replay {
     if (!read->front().time_us) note_untimed_row();
     for (Reading& reading : *read) {
       if (&reading == &read->back()) stored_to_ = {offset, check_};
+      if (needs_times_ && !reading.time_us) {
+        report(reading.complaint.value_or(Error{Errc::malformed, "the reading has no time"}));
+        continue;
+      }
       if (!options_.is_played()) reading.reached = stored_to_;
       const Result<void> taken = hand_row(reading);
       if (!taken.ok() && taken.error().code != Errc::malformed &&
@@ -486,6 +471,7 @@ class Replay {
   const std::function<bool()> leaves_;
   InputSink& sink_;
   const std::stop_token stop_;
+  const bool needs_times_ = sink_.home().value_or({}).needs_times;
   const Stamp start_;
   Stamp now_;
   SelfDefiningStreams streams_;
@@ -501,6 +487,7 @@ class Replay {
   std::string former_source_;  // of that file, if this run has read it
   // State of the current file.
   std::string path_;
+  WholeFile whole_file_;
   Pass pass_ = Pass::resume;
   TextDecoder decoder_;
   std::uint64_t check_ = 0;

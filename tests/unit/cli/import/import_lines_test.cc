@@ -195,7 +195,8 @@ TEST_F(ImportLines, RecognisesOtherFiles) {
   for (const char* text : {"time,v\n2024-01-01 10:00,1\n", "# a logger\ntime;note\n1;a=1\n"})
     EXPECT_EQ(sent(text), "CSV");
   EXPECT_EQ(sent(""), "");
-  EXPECT_EQ(sent("{\"time\":1,\"stream\":\"m\",\"name\":\"pond\",\"fields\":{\"name\":2.0}}\n{}\n" +
+  EXPECT_EQ(sent("{\"time\":1,\"stream\":\"m\",\"node\":\"1f\",\"name\":\"pond\",\"fields\":{"
+                 "\"name\":2.0}}\n{}\n" +
                  std::string(100'000, '[')),
             "[]\nm,device_name=pond name=2.0 1000\n");
   EXPECT_THAT(bad_lines(), ElementsAre(2, 3));

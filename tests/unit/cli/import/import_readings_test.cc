@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "cli/import/time_column.h"
+#include "cli/import/import_settings.h"
 #include "common/node/log_database.h"
 #include "common/query/inspect.h"
 #include "tests/support/temp_dir.h"
@@ -56,7 +56,7 @@ TEST_F(ImportTest, AFileMayBeImportedAgain) {
   ASSERT_TRUE(imports({.file = folder_.write("attic.csv", text), .yes = true}));
   EXPECT_EQ(count("attic"), "22 99.5");
   // In another time zone the same rows have different times, so they count as new readings.
-  ASSERT_TRUE(imports({.file = file, .yes = true, .keys = {{"timezone", "+01:00"}}}));
+  ASSERT_TRUE(imports({.file = file, .yes = true, .keys = {{"timezone", "+01:23"}}}));
   EXPECT_EQ(count("attic"), "42 99.5");
 }
 
@@ -120,8 +120,12 @@ TEST_F(ImportTest, HintsOnlyAtWhatIsInDoubt) {
 
 TEST_F(ImportTest, DetectsTimes) {
   const auto found = [&](const std::string& text) {
-    const auto time = find_time_column(folder_.write("t.csv", text));
-    return time.ok() ? time->time + "|" + time->format : time.error().context;
+    ImportOptions options{.file = folder_.write("t.csv", text)};
+    const Result<ImportSurvey> survey = complete_settings(options);
+    if (!survey.ok()) return survey.error().context;
+    const std::string& note = survey->notes.at(0);
+    const std::size_t format = note.find("read as \"") + 9;
+    return options.keys["time"] + "|" + note.substr(format, note.size() - format - 1);
   };
   EXPECT_EQ(found("v,Timestamp\n1,1700000000\n"), "Timestamp|auto");
   EXPECT_EQ(found("Date,Time,v\n13/01/2024,18.00.00,1\n"), "Date Time|%d/%m/%Y %H.%M.%S");
@@ -132,7 +136,8 @@ TEST_F(ImportTest, DetectsTimes) {
             "last_changed|auto");
   EXPECT_NE(found("Date,v\n23/01/14,1\n").find("or \"%y/%m/%d\""), std::string::npos);
   EXPECT_EQ(found("Date,v\n2019/06/14 01:00:00 pm,1\n"), "Date|%Y/%m/%d %I:%M:%S %p");
-  EXPECT_NE(found("\xff\xfet\n").find("UTF-16"), std::string::npos);
+  EXPECT_EQ(found("v,seen\n1,1700000000\n"), "seen|auto");
+  EXPECT_EQ(found("2024-01-31,1\n"), "column_1|auto");
   EXPECT_NE(found("a,b\n1,2\n").find("name it with --time"), std::string::npos);
 }
 
