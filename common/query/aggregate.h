@@ -33,6 +33,25 @@ class Accumulator {
   std::size_t bytes = 0;  // what it has allocated
 };
 
+// The values that hold in one bucket, weighted by time.
+struct Held {
+  double base = 0;         // the first number; a constant then has no area, and stays exact
+  double area = 0;         // each number less `base`, times the microseconds for which it holds
+  double micros = 0;       // for which a number holds
+  double word_micros = 0;  // for which a word holds
+
+  // Adds a word, or numbers that have this much area above `number`.
+  void add(std::optional<double> number, double length, double area_above = 0) {
+    if (!number) {
+      word_micros += length;
+      return;
+    }
+    if (micros == 0 && std::isfinite(*number)) base = *number;
+    area += (*number - base) * length + area_above;
+    micros += length;
+  }
+};
+
 struct AggregateType {
   // What the aggregate is computed from.
   enum class Input {
@@ -40,7 +59,7 @@ struct AggregateType {
     first,
     last,
     numbers,   // Accumulator::add() in any order; this also makes a function like SQL's avg()
-    weighted,  // Accumulator::hold(), which may get the weighted mean of an hour
+    weighted,  // Held, which all rollups of ordered values have
     states,    // Accumulator::hold() of each value
     counter,   // Accumulator::rise()
     by_kind,   // only auto_aggregate()
@@ -53,8 +72,9 @@ struct AggregateType {
   std::string name;
   std::string title;  // in the menu of charts; "" leaves it out
   Input input;
-  Make make = nullptr;                          // from Input::numbers on
+  Make make = nullptr;                          // for numbers, states and counters
   Value (*of_totals)(const Totals&) = nullptr;  // for Input::totals
+  Value (*of_held)(const Held&) = nullptr;      // for Input::weighted
   Filled filled = Filled::null;
   bool linear = true;         // whether a straight line between two values makes sense for it
   std::string argument = {};  // an example; "" if it takes none
@@ -87,6 +107,7 @@ struct Aggregate {
 // Returns the aggregate `auto`, which AggregateScan replaces with the one for a field's kind. It is
 // not among aggregate_types().
 Aggregate auto_aggregate();
+// Returns the aggregate for values of a kind that do not hold, such as the rows of a view.
 Aggregate aggregate_for(FieldKind kind);
 // Parses a name such as "increase", "auto", "median", "percentile(95)" or "duration(open)".
 Result<Aggregate> parse_aggregate(std::string_view text);

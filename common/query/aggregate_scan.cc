@@ -3,12 +3,15 @@
 #include <numeric>
 
 #include "common/base/time/wall_clock.h"
+#include "common/series/rollups/withheld.h"
 #include "common/series/warnings/repeats.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
 
 namespace {
+
+constexpr int kHoldingInputs = bit_of(Input::weighted) | bit_of(Input::states);
 
 // Turns `group_by` into labels. A label has the node, if devices stay apart, and the tags as JSON.
 SeriesRequest with_labels(SeriesRequest request) {
@@ -64,6 +67,7 @@ AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFie
       shared_(layout_, context.read_set) {
   if (request_.stored) fields_.show_all_as_stored();
   shared_.computed = computed_ != nullptr;
+  shared_.by_default = plain_mean_ && (named_inputs_ & kHoldingInputs) == 0;
 }
 
 // ---- kinds ----
@@ -79,8 +83,12 @@ SeriesRequest AggregateScan::with_choices(SeriesRequest request) {
     if (*possible.rbegin() == FieldKind::measurement) kinds_.reset();
     if (possible.size() > 1 && request.group_by) possible.insert(FieldKind::measurement);
     for (const FieldKind kind : possible) {
-      choices_[kind] = request.aggregates.size();
       request.aggregates.push_back(aggregate_for(kind));
+      if (kind == FieldKind::measurement && computed_ == nullptr) {
+        plain_mean_ = request.aggregates.size() - 1;
+        request.aggregates.push_back(*parse_aggregate("time_mean"));
+      }
+      choices_[kind] = request.aggregates.size() - 1;
     }
   }
   if (traits.holds && std::ranges::any_of(request.aggregates, uses_held_values)) {
@@ -115,7 +123,7 @@ void AggregateScan::choose_kinds(const Batch& batch, Member& of_series) {
     if (kind == FieldKind::unknown) return;
     GroupBuckets::Choice& choice = of_series.group->choices[field];
     const bool differs = choice.has_values && choice.kind != kind;
-    choice = {differs ? FieldKind::measurement : kind, true};
+    choice = {differs ? FieldKind::measurement : kind, true, differs || choice.mixed};
     if (differs)
       context_.read_set.warn(Warning::Code::mixed,
                              "A group joins series of different kinds, so it shows the mean of",
@@ -140,25 +148,57 @@ Result<void> AggregateScan::start() {
   if (computed_ != nullptr) return read_computed();
   if (request_.hold > 0 && !layout_.holds() && !layout_.fills) {
     return {Errc::invalid_argument,
-            "hold applies only to time_mean, integral, durations, and a previous or linear fill"};
+            "hold applies only to means over time, integral, durations, and a previous or linear "
+            "fill"};
   }
+  const bool names_holding = layout_.holds() && !shared_.by_default;
   DUNLIN_TRY(
-      note_twins(context_, request_, fields_, layout_.holds() || layout_.needs(Input::counter)));
+      note_twins(context_, request_, fields_, names_holding || layout_.needs(Input::counter)));
   if (layout_.inputs == bit_of(Input::totals) && !layout_.fills) {
     open_totals();
     return {};
   }
   by_key_.emplace();
+  orders_totals_ = layout_.holds() && layout_.needs(Input::totals);
+  const bool has_second_pass =
+      layout_.needs(Input::totals) && (!orders_totals_ || has_other_totals());
   open_ordered();
-  if (!layout_.needs(Input::totals) && !layout_.holds()) return {};
+  if (!has_second_pass && !names_holding) return {};
+  const ReadSet at_start = context_.read_set;
   DUNLIN_TRY(cursor_->read_all());
-  const UtcMicros end = end_of_holding();
-  for (Member& each : std::exchange(members_, {})) finish(each, end);
-  if (layout_.needs(Input::totals)) {
-    open_totals();
-    DUNLIN_TRY(cursor_->read_all());
-  }
+  finish_all();
+  if (has_second_pass) DUNLIN_TRY(read_other_totals(at_start));
   cursor_.reset();
+  return {};
+}
+
+// Returns whether summaries or archives may have totals of readings that the node lacks.
+bool AggregateScan::has_other_totals() const {
+  const auto takes = [this](const Archive& each) { return each.takes(fields_.stream->declared); };
+  WantedFields wanted;
+  wanted.stream = fields_.stream->name;
+  wanted.table = fields_.table;
+  return summaries_of(*context_.catalog, wanted) != nullptr ||
+         (context_.archives != nullptr && std::ranges::any_of(*context_.archives, takes));
+}
+
+// Reads the totals in a pass of their own. Where they count other values than the first pass, those
+// have no mean over time.
+Result<void> AggregateScan::read_other_totals(const ReadSet& at_start) {
+  // Whatever the default mean lacks, this pass finds or reports.
+  if (shared_.by_default && layout_.inputs == (bit_of(Input::totals) | bit_of(Input::weighted)))
+    context_.read_set = at_start;
+  std::vector<std::vector<Totals>> ordered;
+  for (GroupBuckets& group : groups_)
+    ordered.push_back(std::exchange(group.totals, std::vector<Totals>(group.totals.size())));
+  open_totals();
+  DUNLIN_TRY(cursor_->read_all());
+  for (std::size_t i = 0; i < ordered.size() && shared_.by_default; ++i) {
+    GroupBuckets& group = groups_[i];
+    for (std::size_t cell = 0; cell < ordered[i].size(); ++cell) {
+      if (ordered[i][cell].count != group.totals[cell].count) group.held[cell] = {};
+    }
+  }
   return {};
 }
 
@@ -174,8 +214,7 @@ Result<void> AggregateScan::read_computed() {
     if (layout_.needs(Input::totals) && request_.range().contains(time))
       DUNLIN_TRY(add_totals(*batch));
   }
-  const UtcMicros end = end_of_holding();
-  for (Member& each : std::exchange(members_, {})) finish(each, end);
+  finish_all();
   return {};
 }
 
@@ -221,18 +260,32 @@ void AggregateScan::open_totals() {
 }
 
 Result<void> AggregateScan::add_totals(const Batch& batch) {
-  for (std::size_t begin = 0, end = 0, of_series = 0; begin < batch.size(); begin = end) {
-    if (begin == of_series) of_series = batch.end_of_series(begin);
+  for (std::size_t begin = 0, end = 0; begin < batch.size(); begin = end) {
+    end = batch.end_of_series(begin);
+    add_rows(batch, begin, end);
+  }
+  add_rollups(batch, kAllTimes);
+  return layout_.check_size();
+}
+
+// Adds readings of one series to the totals.
+void AggregateScan::add_rows(const Batch& batch, std::size_t begin, std::size_t end) {
+  if (begin == end) return;
+  GroupBuckets& group = *member(batch.series_at(begin)).group;
+  for (std::size_t stop = begin; begin < end; begin = stop) {
     UtcMicros earliest = batch.times[begin];
     const TimeSpan bucket = layout_.bucket_at(earliest);
-    for (end = begin + 1; end < of_series && bucket.contains(batch.times[end]); ++end)
-      earliest = std::min(earliest, batch.times[end]);
-    GroupBuckets& group = *member(batch.series_at(begin)).group;
+    for (stop = begin + 1; stop < end && bucket.contains(batch.times[stop]); ++stop)
+      earliest = std::min(earliest, batch.times[stop]);
     const std::size_t cell = layout_.cell_at(group, earliest);
     for (std::size_t i = 0; i < layout_.fields; ++i)
-      batch.fields[i].add_to(group.totals[cell + i], begin, end);
+      batch.fields[i].add_to(group.totals[cell + i], begin, stop);
   }
-  if (batch.rollups.empty()) return layout_.check_size();
+}
+
+// Adds the rollups that count in some times to the totals.
+void AggregateScan::add_rollups(const Batch& batch, TimeSpan times) {
+  if (batch.rollups.empty()) return;
   GroupBuckets& group = *member(batch.series).group;
   TimeSpan bucket;
   std::size_t cell = 0;
@@ -244,13 +297,12 @@ Result<void> AggregateScan::add_totals(const Batch& batch) {
       }
       group.totals[cell + rollup.field].add(rollup.totals);
     };
-    if (!rollup.state) {
+    if (rollup.state) {
+      if (!layout_.is_full()) rollup.spread(request_.range(), request_.bucket, add_at);
+    } else if (times.contains(rollup.time())) {
       add_at(std::max(layout_.place(group, rollup), request_.time_min));
-    } else if (!layout_.is_full()) {
-      rollup.spread(request_.range(), request_.bucket, add_at);
     }
   }
-  return layout_.check_size();
 }
 
 // ---- in the order of time ----
@@ -262,6 +314,8 @@ void AggregateScan::open_ordered() {
       .order = SeriesCursor::Order::by_series,
       .early = std::bind_front(&AggregateScan::add_ordered, this),
       .accepts = [this](const Rollup& each) { return WindowState::accepts(shared_, each); },
+      .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros || !request_.edges.empty(),
+      .counts_words = shared_.by_default && !layout_.ends,
       .expired = true,
       .resolution = request_.bucket > 0 ? request_.bucket : kHourMicros,
       .states = picks_values(request_),
@@ -278,6 +332,12 @@ void AggregateScan::open_ordered() {
   if (layout_.holds() && !linear && context_.catalog->has_history() &&
       whole_hours(request_.range()).last != request_.time_max)
     hints.after = {1, kHourMicros};
+  // Whether a value has ended depends on the one before it, and on when the next one comes.
+  if (layout_.holds() && shared_.follows_rhythm()) {
+    hints.before = {2};
+    hints.after = {1};
+    hints.rhythms = true;
+  }
   Selector selector = request_;
   if (layout_.needs(Input::counter)) CounterState::add_neighbours(selector, hints);
   cursor_.emplace(context_, std::move(selector), fields_, std::move(hints));
@@ -296,7 +356,8 @@ Result<void> AggregateScan::add_ordered(const Batch& batch) {
       if (choices_.size() > 1)
         inputs = static_cast<Inputs>(named_inputs_ |
                                      bit_of(aggregate_of(of_series.kinds[i]).type->input));
-      states.emplace_back(FieldCells(shared_, *of_series.group, i, fields_.column(i).name, inputs));
+      states.emplace_back(FieldCells(shared_, *of_series.group, i, fields_.column(i).name, inputs),
+                          cursor_ ? cursor_->rhythm_before(batch.series, i) : Rhythm());
     }
   }
   if (choices_.size() > 1 && request_.group_by) choose_kinds(batch, of_series);
@@ -305,24 +366,38 @@ Result<void> AggregateScan::add_ordered(const Batch& batch) {
         for (WindowState& state : states) state.add(batch, begin, end);
       },
       [&](const Rollup& rollup) { states[rollup.field].add(rollup); });
+  if (orders_totals_) {
+    const auto row_after = [&batch](UtcMicros time) {
+      return static_cast<std::size_t>(std::ranges::upper_bound(batch.times, time) -
+                                      batch.times.begin());
+    };
+    add_rows(batch, row_after(shared_.range.first - 1), row_after(shared_.range.last));
+    add_rollups(batch, shared_.range);
+  }
   return layout_.check_size();
 }
 
-// Returns until when the last value of each series holds.
-UtcMicros AggregateScan::end_of_holding() const {
-  if (!is_open_end(request_.time_min) || !is_open_end(request_.time_max) || request_.hold > 0)
-    return utc_now();
-  UtcMicros end = shared_.range.first;
-  for (const Member& each : members_) {
-    for (const WindowState& state : each.states)
-      end = std::max(end, state.last_time().value_or(end));
-  }
-  return std::min(request_.bucket > 0 ? request_.bucket_at(end).last + 1 : end, utc_now());
+// Returns until when the last value of a series holds at most. `newest` is the time of the last
+// reading of the answer, or for the default mean that of the series.
+UtcMicros AggregateScan::end_of_holding(std::optional<UtcMicros> newest) const {
+  if (!request_.asks_for_all_time() || (request_.hold > 0 && !shared_.by_default))
+    return shared_.now;
+  const UtcMicros end = newest.value_or(shared_.range.first);
+  return std::min(request_.bucket > 0 ? request_.bucket_at(end).last + 1 : end, shared_.now);
 }
 
-void AggregateScan::finish(Member& of_series, UtcMicros end) {
+void AggregateScan::finish_all() {
+  std::optional<UtcMicros> newest;
+  for (const Member& each : members_) {
+    for (const WindowState& state : each.states) newest = std::max(newest, state.last_time());
+  }
+  for (Member& each : std::exchange(members_, {})) finish(each, newest);
+}
+
+void AggregateScan::finish(Member& of_series, std::optional<UtcMicros> newest) {
   states_ -= of_series.states.size();
-  for (WindowState& state : std::exchange(of_series.states, {})) state.finish(end);
+  for (WindowState& state : std::exchange(of_series.states, {}))
+    state.finish(end_of_holding(shared_.by_default ? state.last_time() : newest));
 }
 
 // ---- results ----
@@ -332,7 +407,7 @@ Result<GroupBuckets*> AggregateScan::read_group() {
   DUNLIN_ASSIGN(const bool more, cursor_->next_group());
   if (!more) return nullptr;
   DUNLIN_TRY(cursor_->read_group());
-  for (const Series* const series : cursor_->group()) finish(member(series->id), 0);
+  for (const Series* const series : cursor_->group()) finish(member(series->id), {});
   return member(cursor_->group().front()->id).group;
 }
 
@@ -361,13 +436,17 @@ Value AggregateScan::value(std::size_t aggregate, std::size_t cell) const {
   if (held_mean_ && uses_held_values(asked)) {
     if (Value held = held_value(type.name, cell); held.index() != 0) return held;
   }
+  if (named.is_auto() && type.input == Input::weighted && !has_mean_over_time(cell))
+    return value(*plain_mean_, cell);
   if (type.input == Input::first) return current_->first[cell].value;
   if (type.input == Input::last) return current_->last[cell].value;
   if ((current_->cells[cell].unknown & bit_of(type.input)) != 0) return {};
   const std::vector<const Aggregate*>& slots = layout_.accumulated;
   const auto slot = static_cast<std::size_t>(std::ranges::find(slots, &asked) - slots.begin());
   Value found = type.input == Input::totals ? type.of_totals(current_->totals[cell])
-                                            : current_->slots[cell * slots.size() + slot].result;
+                : type.input == Input::weighted
+                    ? type.of_held(current_->held[cell])
+                    : current_->slots[cell * slots.size() + slot].result;
   if (found.index() != 0 || !layout_.fills) return found;
   if (!type.linear && request_.fill == SeriesRequest::Fill::linear) return {};
   const std::optional<double> filled = Datum::of(current_->last[cell].value).as_number();
@@ -375,6 +454,15 @@ Value AggregateScan::value(std::size_t aggregate, std::size_t cell) const {
     return *filled;
   const bool stands = filled && request_.fill == SeriesRequest::Fill::previous;
   return stands && type.filled == AggregateType::Filled::zero ? 0.0 : Value();
+}
+
+// A fill decides on the buckets without readings.
+bool AggregateScan::has_mean_over_time(std::size_t cell) const {
+  const GroupBuckets& group = *current_;
+  return group.held[cell].micros > 0 &&
+         (group.cells[cell].unknown & bit_of(Input::weighted)) == 0 &&
+         (group.choices.empty() || !group.choices[cell % layout_.fields].mixed) &&
+         (request_.fill == SeriesRequest::Fill::none || group.totals[cell].count > 0);
 }
 
 // Returns NULL if no value holds in the bucket.

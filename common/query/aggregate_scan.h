@@ -9,8 +9,12 @@ namespace dunlin::query {
 
 // Answers a SeriesRequest from a SeriesCursor, one series or group after the other.
 //
-// Totals take one pass in any order, and all else one pass in the order of time. If a request needs
-// both, all its buckets are in memory at once.
+// Totals take one pass in any order, and all else one pass in the order of time. That pass also
+// gives the totals if values hold, unless summaries or archives may add to them. With two passes,
+// all buckets are in memory at once.
+//
+// `auto` gives a measurement its mean over time. It gives the plain mean to a bucket in which no
+// value holds for any time, or of whose values only totals are known.
 //
 // A computed value has a reading whenever one of its operands has. So its mean, minimum and maximum
 // are those of the values as they hold, or else the operand that reports most often would decide.
@@ -51,12 +55,18 @@ class AggregateScan {
   void open_totals();
   void open_ordered();
   Member& member(std::uint32_t series);
+  bool has_other_totals() const;
+  Result<void> read_other_totals(const ReadSet& at_start);
+  void add_rows(const Batch& batch, std::size_t begin, std::size_t end);
+  void add_rollups(const Batch& batch, TimeSpan times);
   Result<void> add_totals(const Batch& batch);
   Result<void> add_ordered(const Batch& batch);
-  UtcMicros end_of_holding() const;
-  void finish(Member& of_series, UtcMicros end);
+  UtcMicros end_of_holding(std::optional<UtcMicros> newest) const;
+  void finish_all();
+  void finish(Member& of_series, std::optional<UtcMicros> newest);
   Result<GroupBuckets*> read_group();
   Result<void> fill(std::size_t field);
+  bool has_mean_over_time(std::size_t cell) const;
   Value held_value(std::string_view aggregate, std::size_t cell) const;
   Value value_between(const Point& before, const Point& after, UtcMicros time) const;
 
@@ -66,6 +76,7 @@ class AggregateScan {
   // with_choices() sets the members before `request_`.
   std::size_t named_ = 0;                     // how many of the `aggregates` the caller has named
   std::optional<std::size_t> held_mean_;      // the one that stands in for the mean
+  std::optional<std::size_t> plain_mean_;     // the one that stands in for the mean over time
   std::optional<FieldKinds> kinds_;           // empty unless kinds matter
   std::map<FieldKind, std::size_t> choices_;  // the last of the `aggregates`, which serve `auto`
   Inputs named_inputs_ = 0;                   // those of the other aggregates
@@ -74,6 +85,7 @@ class AggregateScan {
   FieldCells::Shared shared_;
 
   bool started_ = false;
+  bool orders_totals_ = false;          // the pass in the order of time adds the totals
   std::optional<SeriesCursor> cursor_;  // empty once all groups are complete
   std::unique_ptr<ComputedCursor> computed_cursor_;
   std::deque<Member> members_;  // by the id of the series

@@ -54,6 +54,7 @@ std::size_t BucketLayout::cell_at(GroupBuckets& group, UtcMicros time) {
   group.cells.resize(size);
   group.slots.resize(size * accumulated.size());
   if (needs(Input::totals)) group.totals.resize(size);
+  if (needs(Input::weighted)) group.held.resize(size);
   if (ends) group.first.resize(size);
   if (ends) group.last.resize(size);
   return cell;

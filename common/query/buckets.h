@@ -32,6 +32,7 @@ struct GroupBuckets {
   // These vectors are by cell, and empty unless the request needs them.
   std::vector<Cell> cells = {};
   std::vector<Totals> totals = {};
+  std::vector<Held> held = {};
   std::vector<Point> first = {}, last = {};  // a filled cell has a value that does not exist()
   std::vector<Slot> slots = {};              // one for each aggregate with an accumulator
   // For each field, the nearest values outside the range. Only a fill needs them.
@@ -40,6 +41,7 @@ struct GroupBuckets {
   struct Choice {
     FieldKind kind;
     bool has_values = false;  // a series of that kind has had a value
+    bool mixed = false;       // so has a series of another kind
   };
   std::vector<Choice> choices = {};
   HourlyPoints hourly = {};

@@ -1,12 +1,15 @@
 #include "common/query/field_cells.h"
 
+#include "common/base/time/wall_clock.h"
+
 namespace dunlin::query {
 
 FieldCells::Shared::Shared(BucketLayout& cells, ReadSet& said)
     : layout(cells),
       read_set(said),
       range(cells.request.range().intersection({-kAnyDistance, kAnyDistance})),
-      hold(cells.request.hold > 0 ? cells.request.hold : kAnyDistance) {}
+      hold(cells.request.hold > 0 ? cells.request.hold : kAnyDistance),
+      now(utc_now()) {}
 
 void FieldCells::enter_hour(const Rollup& expired, UtcMicros at) {
   constexpr std::size_t kHoursMax = 4;  // the step of a counter waits for further values

@@ -11,11 +11,14 @@ class FieldCells {
   // What the walks of one request share.
   struct Shared {
     Shared(BucketLayout& cells, ReadSet& said);
+    bool follows_rhythm() const { return !computed && layout.request.hold == 0; }
 
     BucketLayout& layout;
     ReadSet& read_set;
     const TimeSpan range;
     const std::int64_t hold;
+    const UtcMicros now;
+    bool by_default = false;  // values hold only for the mean that `auto` stands for
     // The values are those of a ComputedCursor, which has applied `hold` to its operands.
     bool computed = false;
     std::vector<double> numbers = {};  // room to work in
@@ -41,6 +44,11 @@ class FieldCells {
     if (!place_.bucket.contains(time))
       place_ = {layout.bucket_at(time), layout.cell_at(group, time) + field};
     return place_.cell;
+  }
+  // Returns what holds in a cell, which gets a row.
+  Held& held(std::size_t cell) {
+    group.cells[cell].has_row = true;
+    return group.held[cell];
   }
   // Calls `visit(cell, from, to)` for each bucket's share of the time [from, to) in the range. An
   // expired hour is not divided.

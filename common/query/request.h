@@ -30,7 +30,9 @@ struct SeriesRequest : Selector {
 
   std::vector<Aggregate> aggregates = {};
   Fill fill = Fill::none;
-  std::int64_t hold = 0;  // a value holds for at most this many microseconds; 0: no limit
+  std::int64_t hold = 0;  // a value holds for at most this many microseconds; 0: see Rhythm
+  // The range is a part of one without ends, whose values hold no longer than they would there.
+  bool part_of_all_time = false;
 
   // If set, series that agree in these tags are aggregated together. With `by_device`, series of
   // different devices stay apart. If not set, all series stay apart.
@@ -42,6 +44,10 @@ struct SeriesRequest : Selector {
     if (aggregates.empty()) aggregates = {auto_aggregate()};
   }
   bool has_auto() const { return std::ranges::any_of(aggregates, &Aggregate::is_auto); }
+
+  bool asks_for_all_time() const {
+    return part_of_all_time || (is_open_end(time_min) && is_open_end(time_max));
+  }
 
   TimeSpan bucket_at(UtcMicros time) const;     // needs `bucket`
   std::int64_t start_of(UtcMicros time) const;  // returns the start of the time's bucket

@@ -40,6 +40,7 @@ SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints)
           .empty_readings = hints.empty_readings,
           .plain_rows = hints.plain_rows,
           .join = hints.join,
+          .counts_words = hints.counts_words,
           .with_values = hints.with_values};
 }
 

@@ -31,8 +31,18 @@ void Rhythm::add(const Rollup& rollup) {
   for (std::int64_t i = 0; i <= pauses; ++i) add(rollup.times.first + span * i / pauses);
 }
 
+void Rhythm::follow(const Datum& before, UtcMicros time, const Datum& value) {
+  add(time);
+  rests_ = comes_to_rest(before, value);
+}
+
+void Rhythm::follow(const Datum& before, const Rollup& rollup) {
+  add(rollup);
+  rests_ = comes_to_rest(rollup.single ? before : Datum(), rollup.last);
+}
+
 UtcMicros Rhythm::end_of_long_pause(UtcMicros newest, UtcMicros next) const {
-  constexpr std::size_t kEqualPauses = 8;
+  constexpr std::size_t kEqualPauses = 10;
   constexpr std::int64_t kMissedReadings = 5;
   if (size_ <= kEqualPauses) return next;
   std::array<std::int64_t, std::tuple_size_v<decltype(starts_)>> room{};

@@ -13,8 +13,8 @@ namespace dunlin::series {
 class Rhythm {
  public:
   static constexpr std::int64_t kSlotMicros = 180'000'000;
-  // No shorter pause ends a value.
-  static constexpr std::int64_t kSilenceMicrosMin = 5 * kSlotMicros;
+  // No shorter pause ends a value. An input with a deadband repeats its value after 15 minutes.
+  static constexpr std::int64_t kSilenceMicrosMin = 1'200'000'000;
 
   // Values may come in any order, and more than once.
   void add(UtcMicros time) {
@@ -25,19 +25,23 @@ class Rhythm {
   // Returns whether values up to this time can still change the rhythm.
   bool may_change(UtcMicros last) const { return size_ < starts_.size() || last >= starts_.back(); }
 
+  // These functions add the newest values, which follow `before` (see comes_to_rest()).
+  void follow(const Datum& before, UtcMicros time, const Datum& value);
+  void follow(const Datum& before, const Rollup& rollup);
   // Returns when the newest value stops holding, if none follows before `next`. That is `next`
   // itself, unless the series has been regular and has missed several readings by then.
   UtcMicros end_of_holding(UtcMicros newest, UtcMicros next) const {
-    return next - newest <= kSilenceMicrosMin ? next : end_of_long_pause(newest, next);
+    return rests_ || next - newest <= kSilenceMicrosMin ? next : end_of_long_pause(newest, next);
   }
 
  private:
   void insert(UtcMicros time);
   UtcMicros end_of_long_pause(UtcMicros newest, UtcMicros next) const;
 
-  std::array<UtcMicros, 13> starts_ = {};  // of the slots, the newest first
+  std::array<UtcMicros, 15> starts_ = {};  // of the slots, the newest first
   std::size_t size_ = 0;
   TimeSpan recent_;  // the slot that was added last
+  bool rests_ = false;
 };
 
 // Returns whether a value looks like the last report of a machine that has come to rest: it is 0,

@@ -48,7 +48,7 @@ interface Part {
 // `bucket` is their length in milliseconds, unless `period` names a local period. They cover `range`.
 interface Shown {
   aggregate: string; period: string; bucket: number; range: Range;
-  selections: Selection[]; asRows: boolean;
+  selections: Selection[]; asRows: boolean; overTime: boolean;
 }
 
 // The values of these aggregates add up over time. All others get lines.
@@ -239,7 +239,8 @@ export class Panel {
     const key = JSON.stringify([this.subject, field.unit]), { span } = this.window;
     if (span > (counters.get(key) ?? 0) && !(this.joins && counters.has(key))) {
       await this.request("", period);
-      const rises = mayCount(field) && onlyRises(this.lines.map(line => line.points));
+      const rises = mayCount(field) &&
+        onlyRises(this.lines.map(line => line.points.filter(point => point.count)));
       if (rises === false) counters.delete(key);
       else if (rises || counters.has(key)) counters.set(key, span);
     }
@@ -269,6 +270,9 @@ export class Panel {
       const [start, end] = periodAround(range[0], period);
       return end - start;
     };
+    // Where nobody has chosen the mean, the node weights a measurement by time.
+    const overTime = !aggregate && !options.aggregate && !this.raw && parts.every(({ sample }) =>
+      !sample.ofView && (sample.kind || "measurement") === "measurement");
     const byDevice = options.byDevice && !asStates;
     const group = asStates ? [] : byDevice && !options.group.length ? [""] : options.group;
     const selection = ({ field: { stream, name }, filter: { nodes, labels, where } }: Part) =>
@@ -276,7 +280,7 @@ export class Panel {
     let bucket = fitting();
     const loadAll = async (bytesMax?: number) => (await Promise.all(parts.map(part =>
       part.series.load(selection(part), range, bucket,
-        { aggregate, period, bytesMax, whole: part.field.computed }))))
+        { aggregate, period, bytesMax, overTime, whole: part.field.computed }))))
         .every(Boolean);
     const whole = await loadAll(asRows ? ROW_BYTES_MAX : Math.max(2e6, 400 * lines * span / bucket));
     if (asRows && !whole) {
@@ -295,7 +299,8 @@ export class Panel {
       bucket = fitting();
       await loadAll();
     }
-    this.shown = { aggregate, period, bucket, range, selections: parts.map(selection), asRows };
+    this.shown =
+      { aggregate, period, bucket, range, selections: parts.map(selection), asRows, overTime };
     // A period that begins at the end of the range lies outside of it.
     this.lines = this.linesOf(period ? -Infinity : range[0] - bucket,
       period || asBars ? range[1] - 1 : range[1], group.length > 0);
@@ -339,13 +344,14 @@ export class Panel {
   // Returns the selections of an export that has what the chart shows. States give their readings.
   get columns() {
     if (!this.shown) return [];
-    const { aggregate, period, bucket, range, selections } = this.shown, ofStates = aggregate === "durations";
+    const { aggregate, period, bucket, range, selections, overTime } = this.shown;
+    const ofStates = aggregate === "durations";
     return selections.map(({ stream, fields, nodes, labels, where = [], group = [], byDevice }) => ({
       stream, fields, devices: nodes, labels, from: Math.floor(range[0]) * 1000, to: Math.ceil(range[1]) * 1000,
       every: ofStates ? "1ms" : period || `${bucket}ms`,
       tags: Object.fromEntries(where.map(([key]) =>
         [key, where.filter(([other]) => other === key).map(([, value]) => value)])),
-      options: [ofStates ? "last" : aggregate || "mean",
+      options: [ofStates ? "last" : aggregate || (overTime ? "auto" : "mean"),
         ...group.length ? [`by=${[...group, byDevice && "device"].filter(Boolean).join(",")}`] : []],
     }));
   }
@@ -377,7 +383,7 @@ export class Panel {
         : `Each ${asBars ? "bar" : "point"} is the ${label} of ${length}` +
           `${hourly ? ", or of an hour where the readings have expired" : ""}.`,
       (shared || group.length > 0) && `It joins all series${shared && ` with the same ${shared}`}.`,
-      about?.holds && "A value holds until the next reading.",
+      (about?.holds || shown.overTime) && "A value holds until the next reading.",
     ].filter(Boolean).join(" ");
     const when = period ? (time: number) => periodText(time, period) : undefined;
     const around = (time: number): Range => (period ? periodAround(time, period)

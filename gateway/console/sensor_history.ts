@@ -67,10 +67,11 @@ async function bucketsOf<Item extends Pick<Sensor, "id" | "stream" | "node" | "t
     for (const [name, value] of more) query.append(name, value);
   }
   const { rows } = await request<Rows>("GET", `v1/series?${query}`, undefined, signal);
+  const mayHold = values[0] === "auto";  // a bucket without readings may have a value
   const found = new Map(batch.map(sensor => [sensor.id, [] as Bucket[]]));
   for (const [time, node, , field, count, ...rest] of rows) {
-    const id = sensorId(stream, String(node), parseTags(String(rest.pop())));
-    if (!count || wanted.get(id) !== field) continue;
+    const id = sensorId(stream, String(node), parseTags(String(rest.splice(values.length)[0])));
+    if (!(count || (mayHold && rest[0] !== null)) || wanted.get(id) !== field) continue;
     found.get(id)!.push({ time: Number(time) / 1000, count: Number(count), values: rest });
   }
   return found;
@@ -112,8 +113,9 @@ async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: Ab
   const ofStates = isState(batch[0].values[0]);
   const subjects = batch.map(subjectOf), { kind } = batch[0].values[0].field;
   const candidates = ofStates || kind ? [] : batch.filter(each => mayCount(each.values[0].field));
+  const mean = kind === "amount" ? "mean" : "auto";
   const values = ofStates ? ["first", "last"] : kind === "direction" ? ["circular_mean"]
-    : kind === "counter" ? ["last"] : candidates.length ? ["mean", "min", "max"] : ["mean"];
+    : kind === "counter" ? ["last"] : candidates.length ? [mean, "min", "max"] : [mean];
   const today = await loadToday(batch, signal);
   const newest = Math.max(...batch.map(sensor => sensor.time));
   const to = newest < now() - DAY / 2 ? newest : Math.max(newest, now());
@@ -127,8 +129,11 @@ async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: Ab
       bucket = finer;
       continue;
     }
-    const guessed = candidates.filter(({ id }) => found.get(id)!.length > 12 && onlyRises([
-      found.get(id)!.map(({ values: [, min, max] }) => ({ min: Number(min), max: Number(max) }))]));
+    const guessed = candidates.filter(({ id }) => {
+      const read = found.get(id)!.filter(each => each.count);
+      return read.length > 12 && onlyRises([
+        read.map(({ values: [, min, max] }) => ({ min: Number(min), max: Number(max) }))]);
+    });
     const counters = kind === "counter" && !ofStates ? batch : guessed;
     const increases = counters.length
       ? await bucketsOf(counters, { fieldOf, from, to, bucket, values: ["increase"] }, signal)

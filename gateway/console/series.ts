@@ -4,7 +4,8 @@ import { DAY, HOUR, MINUTE, SECOND, withLocalTimes } from "./format";
 import { localZone } from "./formula";
 import { Condition, Tags, parseTags, tagsId } from "./tags";
 
-// A bucket that begins at `time`. Another aggregate takes the places of mean, min and max.
+// A bucket that begins at `time`. Another aggregate takes the places of mean, min and max. So does a
+// value that holds through a bucket without readings.
 export interface Point {
   time: number; count: number; mean: number; min: number; max: number;
   states?: [value: string, seconds: number][];  // only for "durations"; the last state comes last
@@ -20,8 +21,10 @@ export interface Selection {
 export interface Source { node: string; tags: Tags }
 export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
 // What a point shows: by default the mean with its band, for a period that fits the chart.
-// With `whole`, a load keeps no former points.
-export interface View { aggregate?: string; period?: string; bytesMax?: number; whole?: boolean }
+// With `overTime`, that is the mean over time. With `whole`, a load keeps no former points.
+export interface View {
+  aggregate?: string; period?: string; bytesMax?: number; whole?: boolean; overTime?: boolean;
+}
 export type Range = [from: number, to: number];
 // What a node says about readings that it lacks. A complete answer may have a note, too.
 interface Completeness {
@@ -80,6 +83,7 @@ function queryOf(selection: Selection, [from, to]: Range, bucket: number, view: 
   query.set("timezone", localZone());
   if (aggregate === "durations") query.set("values", "count,durations,last");
   else if (aggregate) query.set("values", `count,${aggregate}`);
+  else if (view.overTime) query.set("values", "count,auto,min,max");
   if (selection.byDevice) query.set("by_device", "true");
   return query;
 }
@@ -127,7 +131,7 @@ function pointOf([micros, , , , count, value, ...more]: Row,
   aggregate?: string): Point | undefined {
   if (value === null) return undefined;
   const time = micros / 1000, mean = Number(value);
-  if (!aggregate) return { time, count, mean, min: Number(more[0]), max: Number(more[1]) };
+  if (!aggregate) return { time, count, mean, min: Number(more[0] ?? mean), max: Number(more[1] ?? mean) };
   if (aggregate !== "durations") return { time, count, mean, min: mean, max: mean };
   const isLast = (state: string) => Number(state === String(more[0]));
   const states = Object.entries<number>(JSON.parse(value as string))
@@ -168,7 +172,7 @@ export class Series {
   async load(selection: Selection, [from, to]: Range, bucket: number, view: View = {}):
     Promise<boolean> {
     const { aggregate, period } = view;
-    const key = JSON.stringify([selection, bucket, aggregate, period]);
+    const key = JSON.stringify([selection, bucket, aggregate, period, view.overTime]);
     const same = key === this.key && from >= this.loaded[0];
     // The points of a wider range do not serve, as they include readings outside of this one.
     const unmoved = from === this.loaded[0] && to === this.loaded[1];
@@ -177,7 +181,8 @@ export class Series {
     // Buckets follow the local time, and only short ones begin at the multiples of their length.
     const regular = !period && bucket <= HOUR && new Date(to).getTimezoneOffset() * MINUTE % bucket === 0;
     const kept = same && !aggregate && regular && !view.whole && !this.warned;
-    const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to - 1)) : from;
+    const first =
+      kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], this.heldFrom(), to - 1)) : from;
     const start = Math.max(0, regular ? Math.floor(first / bucket) * bucket : Math.floor(from));
     this.key = "";  // after a failure, the next load requests everything
     this.staleFrom = Infinity;
@@ -206,20 +211,32 @@ export class Series {
     this.changesFrom = Number(completeness?.may_change_from_us ?? Infinity) / 1000;
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(answer.rows);
-    this.index(selection, aggregate);
+    this.index(selection, aggregate, answer.columns.indexOf("tags"));
     this.key = key;
     this.loaded = [from, to];
     return true;
   }
 
-  private index({ group, byDevice, fields: wanted }: Selection, aggregate?: string) {
+  // Returns since when some series has only held its last value. The node takes these points back
+  // once it knows that the sensor is dead.
+  private heldFrom() {
+    const lines = [...this.lines.values()].flatMap(line => [...line.fields.values()]);
+    return lines.reduce((first, points) => {
+      let last = points.length - 1;
+      while (last > 0 && points[last].count === 0) last -= 1;
+      return last < points.length - 1 ? Math.min(first, points[last].time) : first;
+    }, Infinity);
+  }
+
+  private index({ group, byDevice, fields: wanted }: Selection, aggregate: string | undefined,
+    ofTags: number) {
     const ids = new Map<string, string>();
     this.lines.clear();
     for (const row of this.rows) {
       const point = pointOf(row, aggregate), field = row[3];
       if (!point || !wanted.includes(field)) continue;
       const node = group?.length && !byDevice ? "" : row[1] ?? "";
-      const tags = row[row.length - 1] as string;
+      const tags = row[ofTags] as string;
       if (!ids.has(node + tags)) {
         const source = { node, tags: parseTags(tags), fields: new Map() };
         ids.set(node + tags, idOf(source));

@@ -69,8 +69,6 @@ Result<bool> Evaluation::next_window() {
   window_.first = window_.last + 1;
   while (job_.outputs.empty() || window_.first > job_.range.last) {
     for (const std::uint32_t each : std::exchange(job_.outputs, {})) end_bucket(outputs_[each]);
-    for (const auto& [member, watch] : std::exchange(silences_, {}))
-      watch.warn(context_.read_set, formula_.operands[member.first].name);
     if (jobs_.empty()) return false;
     job_ = std::move(jobs_.front());
     jobs_.pop_front();
@@ -124,14 +122,18 @@ Result<Tracks> Evaluation::read_tracks(TrackReader& reader, std::size_t operand,
                                        TrackReader::Needs needs, std::int64_t resolution) {
   const bool may_rest = formula_.operands[operand].may_rest;
   needs.amounts = plan_.roles[operand] == Plan::Role::amount;
-  needs.before = needs.amounts ? 0 : may_rest ? UsualPause::kPauses + 1 : 1;
-  query::SeriesRequest request = request_of(operand, window_);
   const bool is_computed = Value::of(context_, value_.fields[operand]) != nullptr;
+  // The readings and the latest value of a formula with one field are those of the field.
+  needs.rhythms = !needs.amounts && !is_computed && !may_rest && request_.hold == 0 &&
+                  (use_ == Use::aggregates || formula_.operands.size() > 1);
+  needs.before = needs.amounts ? 0 : may_rest ? UsualPause::kPauses + 1 : needs.rhythms ? 2 : 1;
+  if (needs.rhythms) needs.after = 1;
+  query::SeriesRequest request = request_of(operand, window_);
   if (!is_computed) request.bucket = resolution;
   DUNLIN_ASSIGN(Tracks tracks, reader.read(value_.fields[operand], request, needs));
   if (needs.amounts) return tracks;
-  if (!is_computed && !may_rest && request_.hold == 0) watch_silence(operand, tracks);
   for (auto& [member, track] : tracks) {
+    if (needs.rhythms) track.end_silent_value(now_);
     if (!is_computed && (may_rest || request_.hold > 0))
       track.end_old_values(request_.hold, may_rest);
   }
@@ -151,33 +153,6 @@ void Evaluation::end_before_forecasts(std::size_t operand, Tracks& tracks) const
     if (pair.newest > end + kClockErrorMax && !std::isnan(last.value) &&
         last.time >= plan_.members[operand][track->first].newest)
       track->second.samples.push_back({end, kNoValue, 0});
-  }
-}
-
-// A window that is read again adds its pauses twice, which hardly changes their mean.
-void Evaluation::watch_silence(std::size_t operand, const Tracks& tracks) {
-  if (use_ != Use::aggregates && formula_.operands.size() == 1) return;
-  UtcMicros end = std::min(now_, job_.range.last + 1);
-  // Such a question ends with the newest reading.
-  if (series::is_open_end(request_.time_min) && series::is_open_end(request_.time_max) &&
-      use_ != Use::latest) {
-    UtcMicros newest = 0;
-    for (const std::uint32_t each : job_.outputs)
-      newest = std::max(newest, outputs_[each].pair->newest);
-    end = std::min(end, newest);
-  }
-  for (const auto& [member, track] : tracks) {
-    query::SilenceWatch& watch = silences_[{operand, member}];
-    for (std::size_t i = 0; i < track.samples.size(); ++i) {
-      const Track::Sample& sample = track.samples[i];
-      const UtcMicros next = i + 1 < track.samples.size() ? track.samples[i + 1].time : end;
-      if (!is_last_window() && (i + 1 == track.samples.size() || next > window_.last)) break;
-      const UtcMicros until = std::min(next, job_.range.last + 1);
-      if (sample.pauses > 1)
-        watch.add_usual(sample.pauses, static_cast<double>(next - sample.time));
-      // Many sensors rest at zero, as an inverter does at night.
-      if (sample.pauses == 1) watch.add(sample.time, until, std::abs(sample.value) > 0);
-    }
   }
 }
 

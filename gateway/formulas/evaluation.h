@@ -2,7 +2,6 @@
 
 #include <deque>
 
-#include "common/query/silence_watch.h"
 #include "gateway/formulas/tracks.h"
 
 namespace dunlin::formulas {
@@ -89,7 +88,6 @@ class Evaluation : public query::ComputedCursor {
   Result<bool> next_window();
   void end_bucket(Output& output) const;
   void end_before_forecasts(std::size_t operand, Tracks& tracks) const;
-  void watch_silence(std::size_t operand, const Tracks& tracks);
 
   std::vector<Output> outputs_;
   std::deque<Job> jobs_;
@@ -97,7 +95,6 @@ class Evaluation : public query::ComputedCursor {
   std::deque<series::Batch> ready_;
   series::Batch batch_;
   bool appends_ = false;  // the last of `ready_` takes further readings
-  std::map<std::pair<std::size_t, std::size_t>, query::SilenceWatch> silences_;  // of members
 };
 
 }  // namespace dunlin::formulas

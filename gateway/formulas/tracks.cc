@@ -31,6 +31,14 @@ void add_hour(const series::Rollup& hour, std::vector<Track::Sample>& samples) {
   samples.push_back({hour.times.last, number_in(hour.last)});
 }
 
+// Ends the last value of a track if it does not hold until `next`, and returns that value.
+series::Datum leave_last_value(Track& track, UtcMicros next) {
+  if (track.samples.empty()) return {};
+  const double last = track.samples.back().value;
+  track.end_silent_value(next);
+  return series::Datum::of_real(last);
+}
+
 }  // namespace
 
 std::int64_t UsualPause::age_max(bool may_rest) const {
@@ -40,6 +48,12 @@ std::int64_t UsualPause::age_max(bool may_rest) const {
   const std::int64_t pauses = 3 * std::max(sorted[count_ > 1 ? 1 : 0], kHourMicros / 60);
   // A sensor that reports only changes may be quiet for much longer than usual.
   return pauses + (may_rest ? 0 : kHourMicros);
+}
+
+void Track::end_silent_value(UtcMicros next) {
+  if (samples.empty() || std::isnan(samples.back().value)) return;
+  const UtcMicros end = rhythm.end_of_holding(samples.back().time, next);
+  if (end < next) samples.push_back({end, kNoValue, 0});
 }
 
 UsualPause Track::end_old_values(std::int64_t hold, bool may_rest) {
@@ -91,13 +105,18 @@ Result<void> TrackReader::add(const series::Batch& batch, const Needs& needs, Ti
   const auto add_readings = [&](std::size_t begin, std::size_t end) {
     for (std::size_t row = begin; row < end; ++row) {
       const double number = number_in(batch.fields[0][row]);
-      if (has_gaps || !std::isnan(number)) track.samples.push_back({batch.times[row], number});
+      if (!has_gaps && std::isnan(number)) continue;
+      const UtcMicros time = batch.times[row];
+      if (needs.rhythms)
+        track.rhythm.follow(leave_last_value(track, time), time, series::Datum::of_real(number));
+      track.samples.push_back({time, number});
     }
   };
   batch.in_order(add_readings, [&](const series::Rollup& each) {
     const bool counts = each.expired && window.contains(each.time());
     if (counts) track.expired.push_back(each);
     if (!needs.amounts) {
+      if (needs.rhythms) track.rhythm.follow(leave_last_value(track, each.times.first), each);
       add_hour(each, track.samples);
     } else if (each.single && (counts || !each.expired)) {
       track.samples.push_back({each.times.first, number_in(each.first)});
@@ -131,6 +150,7 @@ Result<Tracks> TrackReader::read(const series::ChosenFields& field,
     std::optional<series::SeriesCursor> cursor;
     const auto take = [&](const series::Batch& batch) {
       Track& track = tracks[member_in(cursor->series(batch.series).label)];
+      if (track.samples.empty()) track.rhythm = cursor->rhythm_before(batch.series, 0);
       return add(batch, needs, request.range(), false, track);
     };
     cursor.emplace(context_, request, field,
@@ -142,6 +162,7 @@ Result<Tracks> TrackReader::read(const series::ChosenFields& field,
                        .resolution = request.bucket,
                        .before = {needs.before},
                        .after = {needs.after},
+                       .rhythms = needs.rhythms,
                        .silent_series = needs.before > 0});
     DUNLIN_TRY(cursor->read_all());
   }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/series/rhythm.h"
 #include "gateway/formulas/value.h"
 
 namespace dunlin::formulas {
@@ -29,7 +30,10 @@ struct Track {
   };
   std::vector<Sample> samples = {};          // by time
   std::vector<series::Rollup> expired = {};  // the hours that count in the window
+  series::Rhythm rhythm = {};  // up to the last sample, with TrackReader::Needs::rhythms
 
+  // Ends the last value if its sensor falls silent before `next`.
+  void end_silent_value(UtcMicros next);
   // Adds an end to each value that is older than `hold`, or with `may_rest` than its usual pauses.
   // Returns the usual pause at the last sample.
   UsualPause end_old_values(std::int64_t hold, bool may_rest);
@@ -48,6 +52,7 @@ class TrackReader {
     bool amounts = false;  // an expired hour gives its sum, and no value holds
     bool expired = true;
     std::size_t before = 0, after = 0;  // how many neighbours
+    bool rhythms = false;               // the values of a regular sensor end when it falls silent
   };
   explicit TrackReader(Snapshot& context) : context_(context) {}
 

@@ -181,14 +181,14 @@ class SeriesAnswer {
         Errc::too_large,
         "the answer is too large; select fewer series or a shorter time, or ask without fill"};
     // How long the last value holds depends on whether the range has an end.
-    const bool is_open =
-        series::is_open_end(question.time_min) && series::is_open_end(question.time_max);
+    const bool is_open = question.asks_for_all_time();
     if (question.fill != SeriesRequest::Fill::none ||
         (is_open && std::ranges::any_of(question.aggregates, &query::Aggregate::holds)) ||
         question.time_max <= question.bucket_at(question.time_min).last)
       return table.error();
     DUNLIN_ASSIGN(const UtcMicros middle, middle_of(question));
     SeriesRequest half = question;
+    half.part_of_all_time = is_open;
     half.time_max = middle - 1;
     DUNLIN_TRY(send(half));
     half.time_min = middle;

@@ -7,7 +7,7 @@ namespace dunlin::query {
 
 namespace {
 
-// The seconds with any value, or with one state.
+// The seconds with one state.
 class SecondsHeld final : public Accumulator {
  public:
   explicit SecondsHeld(const std::string& state)
@@ -18,8 +18,7 @@ class SecondsHeld final : public Accumulator {
 
   void hold(const Datum& value, double micros) override {
     const bool is_text = value.kind == Datum::Kind::text;
-    if (state_.empty() || (is_text ? value.text() == state_ : value.number() == number_))
-      micros_ += micros;
+    if (is_text ? value.text() == state_ : value.number() == number_) micros_ += micros;
   }
   Value finish() override { return micros_ / 1e6; }
 
@@ -58,6 +57,11 @@ class SecondsByState final : public Accumulator {
   std::map<std::string, double> micros_;
 };
 
+Value seconds_with_a_value(const Held& held) {
+  const double micros = held.micros + held.word_micros;
+  return micros > 0 ? micros / 1e6 : Value();
+}
+
 }  // namespace
 
 AggregateTypes duration_aggregates() {
@@ -65,7 +69,7 @@ AggregateTypes duration_aggregates() {
   return {{.name = "duration",
            .title = "",
            .input = weighted,
-           .make = make_seconds_held,
+           .of_held = seconds_with_a_value,
            .linear = false},
           {.name = "duration",
            .title = "",

@@ -4,23 +4,22 @@ namespace dunlin::query {
 
 namespace {
 
-// The area under the held values, for each hour or for the time that they cover.
-template <bool kPerHour>
-class Area final : public Accumulator {
- public:
-  void hold(const Datum& value, double micros) override {
-    const std::optional<double> number = value.as_number();
-    if (!number) return;
-    area_ += *number * micros;
-    micros_ += micros;
-  }
-  Value finish() override {
-    return micros_ == 0 ? Value() : area_ / (kPerHour ? static_cast<double>(kHourMicros) : micros_);
-  }
+// Removes the errors of rounding that an area gathers, so that 21.1 is not 21.099999999999998.
+double with_13_digits(double number) {
+  if (!(std::abs(number) > 1e-5 && std::abs(number) < 1e9)) return number;
+  const auto places = static_cast<std::size_t>(12 - std::floor(std::log10(std::abs(number))));
+  return std::round(number * kPowersOfTen[places]) / kPowersOfTen[places];
+}
 
- private:
-  double area_ = 0, micros_ = 0;
-};
+Value mean_of_held(const Held& held) {
+  if (held.micros == 0) return {};
+  return held.area == 0 ? held.base : with_13_digits(held.base + held.area / held.micros);
+}
+
+Value integral_of_held(const Held& held) {
+  if (held.micros == 0) return {};
+  return (held.base * held.micros + held.area) / static_cast<double>(kHourMicros);
+}
 
 }  // namespace
 
@@ -28,12 +27,12 @@ AggregateTypes integral_aggregates() {
   return {{.name = "time_mean",
            .title = "Time-weighted mean",
            .input = AggregateType::Input::weighted,
-           .make = make_accumulator<Area<false>>,
+           .of_held = mean_of_held,
            .linear = false},
           {.name = "integral",
            .title = "Integral over hours",
            .input = AggregateType::Input::weighted,
-           .make = make_accumulator<Area<true>>,
+           .of_held = integral_of_held,
            .linear = false}};
 }
 

@@ -357,6 +357,8 @@ Result<void> ExportPage::add_windows(Snapshot& snapshot) {
       range.last = at.last + std::max<std::int64_t>(request.hold - 1, 0);
     if (fills && is_open_end(range.first)) range.first = at.first;
     split = {fills ? range.first : at.first, std::max(at.last, utc_now())};
+  } else {
+    request.part_of_all_time = request.asks_for_all_time();
   }
   if (request.bucket > 0)
     range = {request.start_of(range.first), request.bucket_at(range.last).last};

@@ -114,16 +114,24 @@ void finish_end(sqlite3_context* out) {
 // The values of one series in a window of time, and the last one before it.
 class ValueWindow {
  public:
-  Result<void> add(const Batch& batch) {
+  // `earlier` is the rhythm of the batch's series before the window.
+  Result<void> add(const Batch& batch, const Rhythm& earlier) {
     const std::size_t known = bytes;
+    if (changes.empty()) rhythm_ = earlier;
     batch.in_order(
         [&](std::size_t begin, std::size_t end) {
           for (std::size_t row = begin; row < end; ++row) {
-            if (batch.fields[0].has(row))
-              add(batch.times[row], batch.fields[0][row], batch.times[row]);
+            if (!batch.fields[0].has(row)) continue;
+            rhythm_.follow(leave_last(batch.times[row]), batch.times[row], batch.fields[0][row]);
+            add(batch.times[row], batch.fields[0][row], batch.times[row]);
           }
         },
         [&](const Rollup& rollup) {
+          if (rollup.time() > last) {  // it only tells how long the last pause is
+            if (bytes > known || series_ == batch.series) next_ = rollup.times.first;
+            return;
+          }
+          rhythm_.follow(leave_last(rollup.times.first), rollup);
           // The first value stands for those that retention has deleted.
           if (!rollup.single) add(rollup.times.first, rollup.first, rollup.times.last);
           add(rollup.times.last, rollup.last, rollup.times.last);
@@ -137,18 +145,29 @@ class ValueWindow {
     if (bytes <= kBytesMax) return {};
     return {Errc::too_large, "value_at() finds too many values at a time"};
   }
+  void finish() { leave_last(next_.value_or(utc_now())); }
 
   static constexpr std::size_t kBytesMax = 16 << 20;
   struct Change {
     UtcMicros time;
-    UtcMicros seen;  // `hold` counts from here
-    Value value;     // NULL if it is deleted
+    UtcMicros seen;                          // `hold` counts from here
+    Value value;                             // NULL if it is deleted
+    UtcMicros silent_from = kAllTimes.last;  // without `hold`, it ends here
   };
   std::vector<Change> changes;  // by time
   std::size_t bytes = 256;
   UtcMicros first = 0, last = 0;
 
  private:
+  // Ends the last value if it does not hold until `next`, and returns that value.
+  Datum leave_last(UtcMicros next) {
+    if (changes.empty()) return {};
+    Change& change = changes.back();
+    if (const UtcMicros end = rhythm_.end_of_holding(change.time, next); end < next)
+      change.silent_from = end;
+    return Datum::of(change.value);
+  }
+
   void add(UtcMicros time, const Datum& value, UtcMicros seen) {
     bytes += sizeof changes[0] + value.size;
     // A value among deleted ones may have been followed by one of these.
@@ -157,6 +176,8 @@ class ValueWindow {
   }
 
   std::optional<std::uint32_t> series_;
+  Rhythm rhythm_;
+  std::optional<UtcMicros> next_;  // the time of the first value after the window
 };
 
 // Keeps the windows that one call of value_at() in a statement has loaded.
@@ -184,6 +205,7 @@ class ValueCache {
     const auto& changes = window->second.changes;
     const auto after = std::ranges::upper_bound(changes, time, {}, &ValueWindow::Change::time);
     if (after == changes.begin() || time - after[-1].seen >= source.hold) return Value();
+    if (source.hold == kAnyDistance && time >= after[-1].silent_from) return Value();
     if (after[-1].value.index() == 0) context.read_set.expired = true;
     const Catalog::Column& column = source.fields.column(0);
     const auto* const word = std::get_if<std::string>(&after[-1].value);
@@ -237,14 +259,22 @@ class ValueCache {
       ValueWindow window;
       window.first = source.request.time_min = around.first;
       window.last = source.request.time_max = around.last;
-      SeriesCursor cursor(context, source.request, source.fields,
-                          {.order = SeriesCursor::Order::by_series,
-                           .early = [&window](const Batch& batch) { return window.add(batch); },
-                           .expired = true,
-                           .before = {1, source.hold},
-                           .silent_series = true});
-      const Result<void> read = cursor.read_all();
+      const bool rhythms = source.hold == kAnyDistance;
+      std::optional<SeriesCursor> cursor;
+      const auto take = [&](const Batch& batch) {
+        return window.add(batch, cursor->rhythm_before(batch.series, 0));
+      };
+      cursor.emplace(context, source.request, source.fields,
+                     SeriesCursor::Hints{.order = SeriesCursor::Order::by_series,
+                                         .early = take,
+                                         .expired = true,
+                                         .before = {rhythms ? 2U : 1U, source.hold},
+                                         .after = {rhythms ? 1U : 0U},
+                                         .rhythms = rhythms,
+                                         .silent_series = true});
+      const Result<void> read = cursor->read_all();
       if (read.ok()) {
+        window.finish();
         if (window.bytes < ValueWindow::kBytesMax / 4 / kGrowth && source.length < kLengthMax)
           source.length *= kGrowth;
         return window;

@@ -514,7 +514,8 @@ Result<bool> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, s
   const auto ends_with_words = [&] {
     return out.size() > known && out.back().totals.count > out.back().totals.numbers;
   };
-  if (!enough || (wanted.detail == Detail::order && !numeric && ends_with_words())) return false;
+  const bool needs_words = wanted.detail == Detail::order && !numeric && !options_.counts_words;
+  if (!enough || (needs_words && ends_with_words())) return false;
   if (numeric && ends_with_words() && fields_.shows_words && fields_.shows_words(chosen)) {
     if (!blank.expired) return false;  // only the rollups of deleted readings have their words
     drop_missing_words(out, known);

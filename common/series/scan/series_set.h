@@ -81,6 +81,7 @@ class SeriesSet {
     bool empty_readings = false;  // keep readings without a value in spite of `provenance`
     bool plain_rows = false;      // see SeriesCursor::Hints
     JoinUntil join = {};          // the same
+    bool counts_words = false;    // the same
     std::function<Result<void>(const SeriesName&)> with_values = {};  // the same
   };
   // `context` must outlive the set.

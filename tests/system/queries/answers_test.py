@@ -3,16 +3,16 @@
 The chosen tests share their fleets, because most of the time goes into changing the fleets' states.
 So a fixture asks all questions, and each test reports the wrong answers to its file or seed.
 """
-# check: short targets=shipped,test-query-api packages=tzdata -- -m "not long"
-# check: long targets=shipped,test-query-api packages=tzdata -- -m long
+# check: short targets=shipped,test-query-api packages=python3-pandas,tzdata -- -m "not long"
+# check: long targets=shipped,test-query-api packages=python3-pandas,tzdata -- -m long
 import os
 from pathlib import Path
 
 import pytest
 
 from tests.support.rig import ROOT
+from tests.system.queries import generate, sensors
 from tests.system.queries.cases import parse
-from tests.system.queries.generate import generate
 from tests.system.queries.routes import ROUTES
 from tests.system.queries.states import Run
 
@@ -20,7 +20,9 @@ FIRST_SEED = int(os.environ.get("DUNLIN_SEED", 1))
 PREFIXES = os.environ.get("DUNLIN_ROUTES", "").split()
 FILES = {str(file.relative_to(ROOT)): file for file in sorted(Path(__file__).resolve().parent.glob("*.test"))}
 SEEDS = [f"seed_{FIRST_SEED + n}" for n in range(4)]
-IN_TURNS, EVERYWHERE = [*FILES, *SEEDS[:3]], [*FILES, *SEEDS]
+SENSORS = [f"sensors_{FIRST_SEED + n}" for n in range(3)]
+GENERATORS = {"seed": generate, "sensors": sensors}
+IN_TURNS, EVERYWHERE = [*FILES, *SEEDS[:3], SENSORS[0]], [*FILES, *SEEDS, *SENSORS]
 
 
 def name_of(source):
@@ -30,7 +32,8 @@ def name_of(source):
 def cases_of(sources):
     cases = []
     for source in sources:
-        text = FILES[source].read_text() if source in FILES else generate(int(source.removeprefix("seed_")))
+        kind, _, seed = source.partition("_")
+        text = FILES[source].read_text() if source in FILES else GENERATORS[kind].generate(int(seed))
         cases += parse(source, text)
     owners = {"marker": "fleet.py", "padding": "fleet.py"}
     for case in cases:
@@ -69,8 +72,8 @@ def run_everywhere(request, tmp_path_factory):
 def check_answers(run, source):
     if complaints := list(run.complaints(source)):
         if source not in FILES:
-            seed = source.removeprefix("seed_")
-            complaints.append(f"`python3 -m tests.system.queries.generate {seed}` prints this test.")
+            kind, _, seed = source.partition("_")
+            complaints.append(f"`python3 -m {GENERATORS[kind].__name__} {seed}` prints this test.")
         pytest.fail("\n".join([*complaints, f"The data and the logs are in {run.folder}."]), pytrace=False)
 
 

@@ -16,6 +16,7 @@ import pandas
 import pytest
 
 from tests.support.rig import Client, Node, Refused, expect, same
+from tests.system.queries.sensors import silences
 
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 US, HOUR, DAY = 10**6, 3600, 86400
@@ -65,7 +66,9 @@ class Model:
         if name in COUNTERS:
             after = values.shift(-1)
             values = (after - values).where(after >= values, after) / -values.index.to_series().diff(-1)
-        return values.reindex(SECONDS).ffill()
+            return values.reindex(SECONDS).ffill()
+        ends = pandas.Series(numpy.nan, list(silences(values, 2**40).values()), float)
+        return pandas.concat([values, ends]).sort_index().reindex(SECONDS, method="ffill")
 
     def level(self, chance, depth, linear=False):
         """Returns the text and the seconds of a random formula of levels."""
@@ -222,7 +225,7 @@ def test_a_value_reads_other_values_and_keeps_its_zone(gate, model):
     expect("tariff.value" in gate.dunlin("formula", "list"), "the list lacks the problem")
 
 
-def test_an_answer_says_what_is_partial_silent_or_spread(gate):
+def test_an_answer_says_what_is_partial_or_spread(gate):
     start = BEGIN + 30 * DAY
     gate.write("".join(f"base w=500 {at * US}\n" for at in range(start, start + 4 * DAY, 60)) +
                "".join(f"late w=100 {at * US}\n" for at in range(start + 12 * HOUR, start + 2 * DAY, 60)) +
@@ -236,7 +239,7 @@ def test_an_answer_says_what_is_partial_silent_or_spread(gate):
     gate.rig.eventually(lambda: expect(day("sun", 8, values="increase")[0], "not stored"))
     for stream, number, more, values, warning in [
         ("=base.w + late.w", 0, {}, [600], "only a part"), ("=base.w + late.w", 1, {}, [600], ""),
-        ("=base.w + late.w", 3, {}, [600], "silent for unusually long"), ("=base.w + late.w", 3, {"hold": "15m"}, [], ""),
+        ("=base.w + late.w", 3, {}, [], ""), ("=base.w + late.w", 3, {"hold": "3d"}, [600], ""),
         ("=base.w + ifnull(late.w, 0)", 0, {}, [550], ""), ("=base.w + ifnull(late.w, 0)", 3, {}, [500], ""),
         ("=increase(away.kwh, 1d) + 1", 1, {"bucket": "1h"}, [13], "divide these periods"),
         ("=increase(away.kwh, 1h) * 2", 4, {}, [24], "long pause"), ("away", 4, {"values": "increase"}, [12], "long pause"),

@@ -170,6 +170,9 @@ class Generator:
                 series[:], times = model.without_outliers(series)
                 skipped += times
 
+        for group in groups.values() if holds else ():
+            group[:] = map(model.Held, group)
+
         def inside(at):
             return edges[0][0] < at < edges[-1][1]
 
@@ -214,8 +217,6 @@ class Generator:
                     low, high, covered = value, value, False
                 if states_expired and (low is not None or (fill and not covered)):
                     self.expired_row(every and edge[0], label, low, high)
-        if name in ("time_mean", "integral") and not hold:
-            self.lines.append("  warning? unusually long")
         if auto:  # an export also has the counter
             self.lines += ["  warning? skipped", "  warning? jumped back"]
         if is_counter:
@@ -249,7 +250,7 @@ class Generator:
         label, hold = "device=agent,room=hall", self.pick(None, "1h")
         self.query("value_at", field, label, {"hold": hold})
         for at in [self.some_time() for _ in range(6)]:
-            value = model.value_at(groups[label][0], at, HOUR if hold else math.inf)
+            value = model.value_at(model.Held(groups[label][0]), at, HOUR if hold else math.inf)
             self.row(at, "", value)
             hour = model.by_hour(groups[label][0]).get(at - at % HOUR, [(at + 1, None)])
             vague = field != "state" and hour[0][0] <= at < hour[-1][0]
@@ -289,7 +290,7 @@ def generate(seed):
         generator.ask_aggregate(name, field)
     generator.ask_values(generator.pick("level", "total", "state"))
     for field in ("level", *KINDS):
-        generator.ask_aggregate(KINDS[field][1] if field in KINDS else "mean", field, auto=True)
+        generator.ask_aggregate(KINDS[field][1] if field in KINDS else "time_mean", field, auto=True)
     generator.ask_aggregate("last", "state", steps=True)
     generator.ask_rule()
     return "\n".join(generator.lines)

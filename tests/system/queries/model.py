@@ -5,6 +5,9 @@ A series is a list of (time, value), by time and then in the order of writing.
 import math
 import statistics
 
+import pandas
+
+from tests.system.queries.sensors import silences
 from tests.system.queries.times import HOUR, SECOND
 
 
@@ -55,9 +58,23 @@ OF_VALUES = {
 }
 
 
+class Held(list):
+    """A series whose values end when a regular sensor falls silent, unless a query has `hold`."""
+
+    def __init__(self, series):
+        super().__init__(series)
+        values = pandas.Series([value for _, value in series], [at for at, _ in series])
+        self.silences = silences(values, 2**60, SECOND)
+
+
+def end_of(series, at, hold):
+    """Returns until when the value of a time holds at most."""
+    return getattr(series, "silences", {}).get(at, math.inf) if hold == math.inf else at + hold
+
+
 def value_at(series, at, hold):
     earlier = [each for each in series if each[0] <= at]
-    return earlier[-1][1] if earlier and at - earlier[-1][0] < hold else None
+    return earlier[-1][1] if earlier and at < end_of(series, earlier[-1][0], hold) else None
 
 
 def filled(series, at, fill, hold):
@@ -89,7 +106,7 @@ def counter(name, series, start, end, fill, hold):
 def held(series, start, end, hold):
     """Yields each value with the seconds for which it holds within a bucket."""
     for (at, value), (following, _) in zip(series, series[1:] + [(end, None)]):
-        if at < end and (length := min(following, at + hold, end) - max(at, start)) > 0:
+        if at < end and (length := min(following, end_of(series, at, hold), end) - max(at, start)) > 0:
             yield value, length / SECOND
 
 

@@ -267,8 +267,11 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
     const char* const cutting = expired_ ? "UTC" : "Asia/Kolkata";
     if (!whole) options.push_back(pick({"UTC", "Europe/Berlin", "Europe/Berlin", cutting}));
     if (!question.fill.empty()) options.push_back(question.fill);
-    if (question.takes_hold && below(2) == 0)
-      options.push_back(pick({expired_ ? "hold=1h" : "hold=5m", "hold=2h"}));
+    // tests/system/queries tests how values hold without that option.
+    if (question.takes_hold) {
+      options.push_back(below(2) == 0 ? pick({expired_ ? "hold=1h" : "hold=5m", "hold=2h"})
+                                      : "hold=1000d");
+    }
     if (by_room) options.emplace_back("by=room");
     SeriesRequest request;
     const std::string bucket = length == "all" && !whole ? "3h" : length;
