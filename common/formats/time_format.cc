@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "common/base/config/tree.h"
 #include "common/base/text/text.h"
 #include "common/base/time/wall_clock.h"
 #include "common/formats/reading.h"
@@ -96,8 +97,10 @@ TimeFormat TimeFormat::from(config::Table& table, const std::string& time_defaul
   Result<TimeFormat> format =
       from(table.text("time_format", "auto"), zone.ok() ? *std::move(zone) : TimeZone());
   if (format.ok()) {
+    // The reader of the format asks for this key, and reports its mistakes.
+    const config::Tree* const time = table.has("time") ? table.tree()->find("time") : nullptr;
     format->zone_unknown_ = !table.has("timezone") &&
-                            !says_utc(table.text("time", time_default), format->text_) &&
+                            !says_utc(time == nullptr ? time_default : time->text, format->text_) &&
                             machine_is_outside_utc();
     return *std::move(format);
   }

@@ -35,7 +35,7 @@ std::string without_dates(std::string path) {
   return path;
 }
 
-std::string without_digits(std::string text) {
+std::string letters_of_path(std::string text) {
   std::erase_if(text, [](char c) { return c >= '0' && c <= '9'; });
   return text;
 }
@@ -143,7 +143,7 @@ bool FileSources::are_rivals(const std::string& a, const std::string& b) {
   const auto is_shared = [&](std::uint64_t field) { return later.fields.contains(field); };
   if (std::ranges::none_of(earlier.fields, is_shared)) return false;
   if (!earlier.timed || !later.timed)
-    return later.first < earlier.last && without_digits(a) != without_digits(b);
+    return later.first < earlier.last && letters_of_path(a) != letters_of_path(b);
   bool repeats = false;  // as exports of one logger do
   scan_file(a_leads ? a : b, format_, stop_, [&](const Reading& reading) {
     repeats =
@@ -171,12 +171,12 @@ bool FileSources::is_taken(const Source& source, const std::string& path, UtcMic
 std::string FileSources::likeliest_tag(const std::string& name) const {
   const auto has_tag = [](const auto& each) { return !each.second.tag.empty(); };
   if (std::ranges::none_of(sources_, has_tag)) return "";
-  const std::string letters = without_digits(name);
+  const std::string letters = letters_of_path(name);
   std::optional<std::string> tag;
   std::ptrdiff_t most = -1;
   for (const auto& [other, source] : sources_) {
     const std::ptrdiff_t common = std::ranges::mismatch(name, other).in1 - name.begin();
-    if (common <= most || without_digits(other) != letters) continue;
+    if (common <= most || letters_of_path(other) != letters) continue;
     most = common;
     tag = source.tag;
   }
