@@ -98,9 +98,6 @@ class Counter final : public inputs::InputSink {
                   count_of(seen.numbers, "number").c_str(), count_of(seen.texts, "text").c_str(),
                   static_cast<unsigned long long>(readings - seen.numbers - seen.texts),
                   seen.example.c_str(), seen.unit.c_str());
-      if (seen.texts > 0 && seen.numbers > 0)
-        std::printf("    SQL shows words such as %s among numbers as NULL.\n",
-                    seen.first_text.c_str());
     }
     if (readings > 0 && 3 * repeats() >= readings)
       std::puts(
@@ -134,7 +131,7 @@ class Counter final : public inputs::InputSink {
  private:
   struct Seen {
     std::uint64_t numbers = 0, texts = 0;
-    std::string example, unit, first_text;
+    std::string example, unit;
   };
 
   // Returns, for each row, how many identical rows came in earlier batches of the file. To save
@@ -162,7 +159,6 @@ class Counter final : public inputs::InputSink {
     if (cell.kind == Cell::Kind::missing) return;
     const bool text = cell.kind == Cell::Kind::text;
     ++(text ? seen.texts : seen.numbers);
-    if (text && seen.texts == 1) seen.first_text = formats::excerpt(rows.text(cell));
     if (!seen.example.empty()) return;
     seen.unit = field.type == FieldType::tag ? "(a tag)" : field.unit;
     if (text) seen.example = formats::excerpt(rows.text(cell));

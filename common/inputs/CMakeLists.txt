@@ -42,7 +42,7 @@ dunlin_library(inputs
     hardware/attach.cc hardware/chips.cc hardware/machine.cc hardware/sensors.cc hardware/serial_port.cc
     hardware/sysfs.cc
     sampling/backlogs.cc sampling/database_gate.cc sampling/delivered_inputs.cc sampling/forecasts.cc
-    sampling/mixed_fields.cc sampling/repeats.cc sampling/sampler.cc sampling/silent_series.cc
+    sampling/repeats.cc sampling/sampler.cc sampling/silent_series.cc
     settings/logins.cc settings/presets.cc settings/registry.cc settings/settings_check.cc
     sources/file_sources.cc sources/senders.cc sources/series_owners.cc
     trial/answers.cc trial/reading_text.cc trial/trial.cc

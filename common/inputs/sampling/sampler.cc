@@ -22,7 +22,6 @@
 #include "common/inputs/sampling/backlogs.h"
 #include "common/inputs/sampling/delivered_inputs.h"
 #include "common/inputs/sampling/forecasts.h"
-#include "common/inputs/sampling/mixed_fields.h"
 #include "common/inputs/sampling/repeats.h"
 #include "common/inputs/sampling/silent_series.h"
 #include "common/inputs/sources/series_owners.h"
@@ -174,7 +173,6 @@ struct Sampler::Books {
   InputCounts counts;
   OnPosted on_readings;  // used only while the gate is open, and without the mutex
   SilentSeries series;
-  MixedFields mixed;
   Backlogs backlogs;
   DeliveredInputs delivered;
   SeriesOwners owners;
@@ -913,9 +911,9 @@ Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Book
 }
 
 void Sampler::on_readings(OnReadings callback) {
-  books_->on_readings = [&series = books_->series, &mixed = books_->mixed,
-                         next = std::move(callback)](const StreamSchema& schema, const Rows& rows,
-                                                     bool provisional, bool imported) {
+  books_->on_readings = [&series = books_->series, next = std::move(callback)](
+                            const StreamSchema& schema, const Rows& rows, bool provisional,
+                            bool imported) {
     const Moment now = node::Node::now();
     // The sensors of imported history may be long gone, and would soon count as silent.
     const auto is_old = [&](UtcMicros time) {
@@ -924,7 +922,6 @@ void Sampler::on_readings(OnReadings callback) {
     const bool are_points = std::ranges::count(schema.fields, kDatabaseTag, &Field::name) > 0;
     if (!imported && (provisional || !are_points || !std::ranges::all_of(rows.times(), is_old)))
       series.take(schema, rows, now.mono);
-    mixed.take(schema, rows);
     if (next) next(schema, rows, provisional);
   };
 }
@@ -1001,8 +998,6 @@ void Sampler::supervise() {
       asleep.merge(runner->sleeping_streams());
     }
   }
-  if (std::optional<Problem> problem = books_->mixed.problem())
-    problems.push_back(*std::move(problem));
   (void)gate_.try_use([&](LogDatabase& database, node::Node& node) -> Result<void> {
     const Result<void> checked = books_->backlogs.check(database, node, reads_files, behind);
     if (!checked.ok() && checked.error().code != Errc::closed) {

@@ -180,8 +180,8 @@ class Fleet(Rig):
             same(f"InfluxQL {query}", result.get("series", [{}])[0].get("values", result), wanted)
 
         for device, wanted in self.readings.items():
-            both("air", f"device = '{device}'", wanted)
-        both("power", "room = 'hall' AND device = 'gate'", self.points)
+            both("air", f"_device = '{device}'", wanted)
+        both("power", "room = 'hall' AND _device = 'gate'", self.points)
 
     def check_rest(self, gateway):
         for stream in self.streams:

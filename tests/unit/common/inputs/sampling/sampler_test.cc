@@ -11,7 +11,6 @@
 #include "common/base/os/stop_event.h"
 #include "common/core/log/points.h"
 #include "common/ingest/streams.h"
-#include "common/inputs/sampling/mixed_fields.h"
 #include "common/inputs/schedule.h"
 #include "common/node/node.h"
 #include "common/query/query.h"
@@ -407,26 +406,11 @@ TEST_F(SamplerTest, TheStatusSaysWhatTheCleaningNeeds) {
   std::vector<std::string> codes;
   for (const Problem& problem : node::Node::of(*database_).problems().all())
     codes.push_back(problem.code);
-  EXPECT_THAT(codes, ::testing::IsSupersetOf({"no_effect", "bad_configuration", "readings_refused",
-                                              "readings_refused"}));
+  EXPECT_THAT(codes,
+              ::testing::IsSupersetOf({"no_effect", "bad_configuration", "readings_refused"}));
+  EXPECT_EQ(std::ranges::count(codes, "readings_refused"),
+            1);  // a word among numbers is no problem
   EXPECT_THAT(sampler.counts().out_of_range, ElementsAre(Pair("file", 1)));
-}
-
-TEST(MixedFields, ReportsPointsOnlyIfAWordIsHidden) {
-  for (const std::string text : {"open", "unavailable", "7.5"}) {
-    const Field tag{std::string(kDatabaseTag), FieldType::tag};
-    Rows number(2), word(2);
-    number.begin_row(1);
-    number.add_text("home");
-    number.add_integer(1);
-    word.begin_row(2);
-    word.add_text("home");
-    word.add_text(text);
-    MixedFields mixed;
-    mixed.take({"door", {tag, {"v", FieldType::int64}}}, number);
-    mixed.take({"door", {tag, {"v", FieldType::text}}}, word);
-    EXPECT_EQ(mixed.problem().has_value(), text == "open");
-  }
 }
 
 // A driver that stores some readings and then waits.
