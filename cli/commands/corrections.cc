@@ -1,4 +1,4 @@
-// The commands delete, rename and corrections (docs/guides/corrections.md).
+// The commands delete, exchange, rename and corrections (docs/guides/corrections.md).
 #include "cli/commands/corrections.h"
 
 #include <unistd.h>
@@ -9,6 +9,7 @@
 #include "cli/commands/completeness.h"
 #include "cli/commands/scope.h"
 #include "common/base/text/text.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/interval_set.h"
@@ -24,7 +25,7 @@ using nlohmann::json;
 struct CorrectionOptions {
   std::vector<std::string> streams, devices, tags, fields;
   std::string from, to, timezone, where, import, token, new_name, id, reason;
-  bool yes = false;
+  bool yes = false, consumption = false, undo = false;
 };
 
 // Shows what some corrections would change, and makes them if the user agrees.
@@ -256,6 +257,59 @@ Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options
   return correct(args, options, {body});
 }
 
+// Returns a line for people about one mark of POST /v1/exchanges.
+std::string exchange_text(const std::string& counter, const json& mark) {
+  Tags tags;
+  for (const auto& [key, value] : mark.at("tags").get<std::map<std::string, std::string>>()) {
+    if (!value.empty()) tags.emplace_back(key, value);
+  }
+  std::string text = counter + (tags.empty() ? "" : "{" + tags_text(tags) + "}") + " of " +
+                     mark.at("device").get<std::string>() + " at " +
+                     utc_second_text(mark.at("after").get<UtcMicros>());
+  if (mark.contains("old_value"))
+    text += " went from " + mark.at("old_value").dump() + " to " + mark.at("new_value").dump();
+  return query::printable(text);
+}
+
+Result<int> mark_exchange(const NodeArguments& args, const CorrectionOptions& options) {
+  constexpr UtcMicros kUsualMicros = 31 * series::kDayMicros;
+  DUNLIN_ASSIGN(json body, selection_in(options));
+  body.erase("streams");
+  body["stream"] = args.stream;
+  body["field"] = options.fields.front();
+  if (!body.contains("to")) body["to"] = utc_now();
+  if (!body.contains("from")) body["from"] = body["to"].get<UtcMicros>() - kUsualMicros;
+  body["action"] = options.undo ? "undo" : options.consumption ? "consumption" : "exchange";
+  const auto post = [&](bool dry_run) {
+    body["dry_run"] = dry_run;
+    return call_gateway(args, "POST", "/v1/exchanges", body);
+  };
+  const bool previews = args.dry_run || !options.yes;
+  DUNLIN_ASSIGN(const json answer, post(previews));
+  for (const json& mark : answer.at("marks")) {
+    daemon::print_line(args.format == "json"
+                           ? mark.dump()
+                           : exchange_text(args.stream + "." + options.fields.front(), mark));
+  }
+  if (args.dry_run) return kOk;
+  if (previews) {
+    DUNLIN_ASSIGN(const bool agreed, confirms(options.undo          ? "Remove these marks?"
+                                              : options.consumption ? "Count this step?"
+                                                                    : "Was this the exchange?"));
+    if (!agreed) return {Errc::closed, "nothing was changed"};
+    // A larger step may have arrived since the preview.
+    if (!options.undo) body["to"] = answer.at("marks").at(0).at("after").get<UtcMicros>() + 1;
+    DUNLIN_TRY(post(false));
+  }
+  if (args.format == "json") return kOk;
+  daemon::print_line(
+      options.undo
+          ? "The marks are removed."
+          : std::string(options.consumption ? "This step counts." : "This step no longer counts.") +
+                " To undo that, add --undo to this command.");
+  return kOk;
+}
+
 Result<int> list_corrections(const NodeArguments& args) {
   DUNLIN_TRY(daemon::print_result(ask_gateway(args, "/v1/corrections"), args.format));
   return kOk;
@@ -349,6 +403,37 @@ void add_delete_command(CLI::App& app, Command& chosen) {
   add_preview_options(command, *options);
 }
 
+void add_exchange_command(CLI::App& app, Command& chosen) {
+  const auto options = std::make_shared<CorrectionOptions>();
+  NodeCommand command(
+      noun(app, "reading"), chosen, "exchange",
+      "Mark the exchange of a meter, so that its jump is no consumption. The command "
+      "shows the counter's largest step and asks first",
+      [options](const NodeArguments& args) { return mark_exchange(args, *options); });
+  command.with("stream", &NodeArguments::stream, "Name of the stream");
+  CLI::App& added = *command.app;
+  added
+      .add_option_function<std::string>(
+          "field", [options](const std::string& name) { options->fields = {name}; },
+          "Name of the counter")
+      ->required();
+  added.add_option("--tag", options->tags, "Search only series with this tag, such as meter=house")
+      ->allow_extra_args(false);
+  added.add_option("--device", options->devices, "Search only this device")
+      ->allow_extra_args(false);
+  added.add_option("--from", options->from,
+                   "Begin at this time, or this long ago (default: 31 days before the end)");
+  added.add_option("--to", options->to, "End before this time, or this long ago");
+  added.add_option("--timezone", options->timezone,
+                   "Read the times in this zone, such as Europe/Berlin (default: UTC)");
+  added.add_flag("--consumption", options->consumption,
+                 "Count the step, although it looks like an exchange");
+  added.add_flag("--undo", options->undo, "Remove the marks in this time");
+  command.with_json();
+  added.add_flag("--dry-run", command.arguments->dry_run, "Show the step, and change nothing");
+  added.add_flag("--yes", options->yes, "Do not ask for confirmation");
+}
+
 void add_rename_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<CorrectionOptions>();
   NodeCommand command =
@@ -389,6 +474,7 @@ void print_correction(const json& correction, bool dry_run, const std::string& f
 
 void add_correction_commands(CLI::App& app, Command& chosen) {
   add_delete_command(app, chosen);
+  add_exchange_command(app, chosen);
   add_rename_command(app, chosen);
   CLI::App& group = noun(app, "correction");
   NodeCommand(group, chosen, "list", "List the corrections with their author, time and reason",

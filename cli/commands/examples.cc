@@ -33,6 +33,8 @@ dunlin reading delete air --where 'temperature > 100' --field temperature --reas
 dunlin reading delete air --tag room=cellar --from 2026-11-01 --to 2026-11-02 --dry-run
 dunlin reading delete 'car*' --yes
 dunlin reading delete --import 3f9a2c41d07be65
+dunlin reading exchange meter kwh
+dunlin reading exchange meter kwh --tag place=barn --from 2026-03-05 --to 2026-03-06 --undo
 dunlin stream rename air climate
 dunlin stream rename air --field temp temperature
 dunlin stream rename air --tag room=kitchn kitchen

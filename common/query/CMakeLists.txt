@@ -7,7 +7,8 @@ include_directories(${PROJECT_BINARY_DIR}/generated)
 
 dunlin_library(query CORE
   SOURCES
-    aggregate.cc aggregate_scan.cc buckets.cc computed.cc counter_state.cc field_cells.cc
+    aggregate.cc aggregate_scan.cc buckets.cc computed.cc counter_course.cc counter_source.cc
+    counter_state.cc field_cells.cc
     field_kinds.cc holding.cc inspect.cc query.cc request.cc
     warnings_json.cc window_state.cc sql/case_check.cc sql/column_types.cc sql/constraints.cc
     sql/labels_table.cc sql/latest_table.cc sql/operands.cc sql/samples_table.cc sql/series_functions.cc

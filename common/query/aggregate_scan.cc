@@ -68,6 +68,8 @@ AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFie
   if (request_.stored) fields_.show_all_as_stored();
   shared_.computed = computed_ != nullptr;
   shared_.by_default = plain_mean_ && (named_inputs_ & kHoldingInputs) == 0;
+  if (layout_.needs(Input::counter))
+    shared_.counters = &counters_.emplace(context, request_, fields_);
 }
 
 // ---- kinds ----
@@ -356,8 +358,10 @@ Result<void> AggregateScan::add_ordered(const Batch& batch) {
       if (choices_.size() > 1)
         inputs = static_cast<Inputs>(named_inputs_ |
                                      bit_of(aggregate_of(of_series.kinds[i]).type->input));
-      states.emplace_back(FieldCells(shared_, *of_series.group, i, fields_.column(i).name, inputs),
-                          cursor_ ? cursor_->rhythm_before(batch.series, i) : Rhythm());
+      states.emplace_back(
+          FieldCells(shared_, *of_series.group, i, fields_.column(i).name, inputs),
+          cursor_ ? cursor_->series(batch.series) : computed_cursor_->series(batch.series),
+          cursor_ ? cursor_->rhythm_before(batch.series, i) : Rhythm());
     }
   }
   if (choices_.size() > 1 && request_.group_by) choose_kinds(batch, of_series);
@@ -415,6 +419,7 @@ Result<const GroupBuckets*> AggregateScan::next() {
   if (!std::exchange(started_, true)) DUNLIN_TRY(start());
   if (current_ != nullptr) layout_.release(*current_);
   DUNLIN_ASSIGN(current_, read_group());
+  if (counters_) DUNLIN_TRY(counters_->outcome());
   if (current_ == nullptr) return nullptr;
   DUNLIN_TRY(layout_.check_size());
   for (std::size_t cell = 0; cell < current_->cells.size(); ++cell) {

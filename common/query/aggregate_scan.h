@@ -83,6 +83,7 @@ class AggregateScan {
   const SeriesRequest request_;
   BucketLayout layout_;
   FieldCells::Shared shared_;
+  std::optional<CounterSource> counters_;
 
   bool started_ = false;
   bool orders_totals_ = false;          // the pass in the order of time adds the totals

@@ -16,12 +16,19 @@ UtcMicros time_of_step(UtcMicros from, UtcMicros to) {
 
 }  // namespace
 
+CounterState::CounterState(const FieldCells& cells, const Series& series)
+    : cells_(cells),
+      log_(*series.log),
+      tags_(series.tags),
+      marks_(cells.shared.counters->marks_of(series, cells.field)) {}
+
 void CounterState::add_neighbours(Selector& selector, SeriesCursor::Hints& hints) {
-  // The steps across both ends of the range count in part. Whether a value is an outlier depends
-  // on its neighbours, which may be outliers too. A jump back may follow the range.
+  // The steps across both ends of the range count in part. Whether one is a jump depends on the
+  // steps beside it, and whether a value is an outlier on its neighbours, which may be outliers
+  // too.
+  constexpr std::size_t kValuesAround = 6;
   if (!is_open_end(selector.time_max)) selector.time_max += 1;
-  hints.before = {kValuesBefore};
-  hints.after = {kValuesAfter};
+  hints.before = hints.after = {kValuesAround};
   hints.silent_series = true;
 }
 
@@ -77,16 +84,25 @@ void CounterState::add_sequence(const Rollup& rollup, UtcMicros at, bool whole) 
   count(counted(times.first, rollup.first));
   accept_pending();
   accepted_ = counted(times.last, rollup.last);
-  rebounds_ = {};
-  steps_since_range_ = ReboundDetector::kValuesMax;
+  ends_rollup_ = true;
+  if (rollup.resets != 0 || rollup.first.as_number() != accepted_->number) {
+    earlier_.reset();
+    other_ = 0;  // no excursion begins within a rollup
+  } else {
+    earlier_ = accepted_->number;
+  }
   steady_.reset();
   if (!whole || rollup.resets < 0) return;
   const double from = rollup.first.number(), to = rollup.last.number();
   const auto micros = static_cast<double>(times.last - times.first);
   if (rollup.resets == 0) steady_ = std::minmax(from, to);
-  add_rise(at, {to - from + rollup.resets, micros, rollup.first.decimals});
-  if (rollup.pause > 0)
-    steps_.add(micros / static_cast<double>(rollup.pause), to - from + rollup.resets, micros);
+  double amount = to - from + rollup.resets;
+  for (const ExchangeMark& mark : marks_) {
+    if (mark.jump && mark.touches(times))
+      amount = times.contains(mark.times) ? amount - *mark.jump : 0;
+  }
+  add_rise(at, {amount, micros, rollup.first.decimals});
+  if (rollup.pause > 0) steps_.add(micros / static_cast<double>(rollup.pause), amount, micros);
 }
 
 // Adds values that lie among those of a rollup, so that their order is lost. The increase does not
@@ -110,23 +126,19 @@ void CounterState::add_overlapping(UtcMicros begin, const Moment& end, const Dat
               next.decimals});
   }
   accepted_ = next;
+  earlier_.reset();
 }
 
 inline void CounterState::count(const CounterValue& next) {
   if (!pending_ || !accepted_ || !accepted_->number || !next.number ||
       !is_outlier(*accepted_->number, *pending_->number, *next.number)) {
-    accept_pending();
-  } else if (cells_.shared.range.overlaps(
-                 {cells_.place(time_of_step(accepted_->time, pending_->time)),
-                  cells_.place(time_of_step(pending_->time, next.time))})) {
-    warn("The answer has skipped single values after which a counter went on where it was:",
-         *pending_);
+    accept_pending(next.number);
   }
   pending_ = next;
 }
 
 // Adds the step from the accepted value to the pending one.
-void CounterState::accept_pending() {
+void CounterState::accept_pending(std::optional<double> later) {
   if (!pending_) return;
   const std::optional<CounterValue> before = std::exchange(accepted_, pending_);
   const CounterValue& next = *accepted_;
@@ -135,22 +147,23 @@ void CounterState::accept_pending() {
   const std::int64_t pause = next.time - before->time;
   const bool spreads = pause > 0 && pause <= cells_.shared.hold;
   const UtcMicros time = time_of_step(before->time, next.time);
-  if (!before->number || !next.number)
+  if (!before->number || !next.number) {
+    earlier_ = other_ = std::nullopt;
     return cells_.mark_unknown({spreads ? before->time : time, time}, bit_of(Input::counter));
+  }
   const double from = *before->number, to = *next.number;
   const UtcMicros at = cells_.place(time);
-  const bool counts = cells_.shared.range.overlaps({spreads ? cells_.place(before->time) : at, at});
-  steps_since_range_ = counts ? 0 : steps_since_range_ + 1;
-  const std::size_t off = rebounds_.step(from, to);
-  if (falls_below_zero(from, to)) {
-    if (counts) warn("A counter fell below zero, and the answer subtracts the whole fall to", next);
-  } else if (off > 0 && steps_since_range_ <= off) {
-    warn(
-        "A counter was far off for some readings and then jumped back. The answer counts that as a "
-        "reset, so delete these readings if they are wrong. They end with",
-        *before);
+  const TimeSpan times{before->time, next.time};
+  double amount = amount_of_step(from, to);
+  if (const ExchangeMark* const mark = mark_at(times)) {
+    if (mark->jump) amount = 0;
+  } else if (is_jump(from, to) &&
+             cells_.shared.range.overlaps({spreads ? cells_.place(before->time) : at, at})) {
+    amount = amount_of_jump({times, from, to, amount}, later);
   }
-  const double amount = is_reset(from, to) ? to : to - from;
+  earlier_ = from;
+  if (from != to) other_ = from;
+  ends_rollup_ = false;
   const std::uint8_t decimals = std::max(before->decimals, next.decimals);
   steps_.add(1, amount, static_cast<double>(pause));
   if (!spreads) {
@@ -167,6 +180,57 @@ void CounterState::accept_pending() {
     add_rise(cells_.place(begin), {amount * (micros / static_cast<double>(pause)), micros,
                                    end - begin == pause ? decimals : kNoDecimals});
   });
+}
+
+inline const ExchangeMark* CounterState::mark_at(TimeSpan times) const {
+  for (const ExchangeMark& mark : marks_) {
+    if (mark.touches(times)) return &mark;
+  }
+  return nullptr;
+}
+
+// The values beside a step rule out most dropouts and exchanges, which spares reading the course.
+double CounterState::amount_of_jump(const CounterStep& step, std::optional<double> later) {
+  const auto& [times, from, to, amount] = step;
+  // The next value may be an outlier among equal ones. After a restart, any value is that far off.
+  const bool may_stand =
+      later && (*later == to || is_reset(to, *later) || (*later > 2 * to && to >= from / 100));
+  const bool may_leave = amount != 0 && may_stand && is_far_off(from, to);
+  const bool may_return =
+      earlier_ == from && is_far_off(to, from) && (!other_ || is_back(*other_, to));
+  if (may_leave || may_return) {
+    if (const auto counted = course_around(times).amount_in_dropout(step)) return *counted;
+  }
+  if (earlier_ && later && !ends_rollup_ && is_lone_jump(*earlier_, from, to, *later)) {
+    const CounterCourse::Jump jump = course_around(times).judge(step);
+    if (jump == CounterCourse::Jump::exchange) {
+      warn(
+          "The answer takes a jump of a counter for the exchange of its meter. If it is "
+          "consumption, run `dunlin reading exchange --consumption`. The jump is at",
+          step);
+      return 0;
+    }
+    if (jump == CounterCourse::Jump::doubtful) {
+      warn(
+          "The answer counts a large jump of a counter. If its meter was exchanged, run `dunlin "
+          "reading exchange`. The jump is at",
+          step);
+    }
+  }
+  if (falls_below_zero(from, to))
+    warn("A counter fell below zero, and the answer subtracts the whole fall to", step);
+  return amount;
+}
+
+const CounterCourse& CounterState::course_around(TimeSpan step) {
+  // Further jumps may follow. One course serves those of the next weeks.
+  constexpr std::int64_t kAheadMicros = 28 * kDayMicros;
+  if (!course_ || !judged_.contains(step)) {
+    judged_ = {step.first,
+               std::clamp(cells_.shared.range.last, step.last, step.last + kAheadMicros)};
+    course_ = cells_.shared.counters->course_of(log_, tags_, cells_.field, judged_);
+  }
+  return *course_;
 }
 
 inline void CounterState::add_rise(UtcMicros time, const Accumulator::Rise& rise) {
@@ -201,12 +265,13 @@ void CounterState::warn_of_spreading() {
       utc_second_text(divided_from_) + " for " + cells_.name);
 }
 
-void CounterState::warn(const char* sentence, const CounterValue& value) {
+void CounterState::warn(const char* sentence, const CounterStep& step) {
   if (!cells_.shared.read_set.has_room(sentence)) return;
   char text[32];
-  const std::string number(text, std::to_chars(text, text + sizeof text, *value.number).ptr);
-  cells_.shared.read_set.warn(Warning::Code::approximate, sentence,
-                              utc_second_text(value.time) + " " + cells_.name + " = " + number);
+  const std::string number(text, std::to_chars(text, text + sizeof text, step.to).ptr);
+  cells_.shared.read_set.warn(
+      Warning::Code::approximate, sentence,
+      utc_second_text(step.times.last) + " " + cells_.name + " = " + number);
 }
 
 }  // namespace dunlin::query

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/query/counter_source.h"
 #include "common/query/field_cells.h"
 #include "common/series/cursor.h"
 #include "common/series/rollups/counter.h"
@@ -11,21 +12,16 @@ namespace dunlin::query {
 class CounterState {
  public:
   // It walks with a copy of `cells`, because it counts a value only after it has seen later ones.
-  explicit CounterState(const FieldCells& cells) : cells_(cells) {}
+  CounterState(const FieldCells& cells, const Series& series);
 
   // Makes a cursor also return the values around its range on which the increase depends.
   static void add_neighbours(Selector& selector, SeriesCursor::Hints& hints);
-  // Returns whether a rollup of several values tells the increase as well as its readings.
-  static bool accepts(const Rollup& rollup) { return rollup.resets >= 0; }
 
   void add(const Batch& batch, std::size_t begin, std::size_t end);
   void add(const Rollup& rollup, UtcMicros at);  // `at` is from BucketLayout::place()
   void finish();
 
  private:
-  static constexpr std::size_t kValuesBefore = ReboundDetector::kValuesMax + 1;
-  static constexpr std::size_t kValuesAfter = ReboundDetector::kValuesMax + 2;
-
   struct Moment {
     UtcMicros time;
     Provenance from;
@@ -43,19 +39,30 @@ class CounterState {
                        bool steady);
 
   void count(const CounterValue& next);
-  void accept_pending();
+  // `later` is the next value, if the pending one is not the first of a rollup.
+  void accept_pending(std::optional<double> later = {});
+  const ExchangeMark* mark_at(TimeSpan times) const;
+  double amount_of_jump(const CounterStep& step, std::optional<double> later);
+  const CounterCourse& course_around(TimeSpan step);
   void add_rise(UtcMicros time, const Accumulator::Rise& rise);
   void flush_rise();
   void warn_of_spreading();
-  void warn(const char* sentence, const CounterValue& value);
+  void warn(const char* sentence, const CounterStep& step);
 
   FieldCells cells_;
+  const Catalog::Log& log_;
+  const std::string tags_;
+  const std::vector<ExchangeMark> marks_;
   std::optional<Moment> last_;
 
   // A value of a counter is pending until the next one tells whether it is an outlier.
   std::optional<CounterValue> accepted_, pending_;
-  ReboundDetector rebounds_;
-  std::size_t steps_since_range_ = ReboundDetector::kValuesMax;  // 0 if the last step was in it
+  // The value before the accepted one, and the last one that differs from it. Nothing is unknown.
+  std::optional<double> earlier_, other_;
+  bool ends_rollup_ = false;  // the accepted value is the last of a rollup of several
+  // Only a jump needs the course of the counter. It serves the steps within `judged_`.
+  std::optional<CounterCourse> course_;
+  TimeSpan judged_;
   // The least and the greatest end of the last rollups, if these have no reset.
   std::optional<std::pair<double, double>> steady_;
   FieldCells::Place rise_place_;

@@ -5,6 +5,8 @@
 
 namespace dunlin::query {
 
+class CounterSource;
+
 // Finds the cells of one field of one series, on a walk in the order of time.
 class FieldCells {
  public:
@@ -21,7 +23,8 @@ class FieldCells {
     bool by_default = false;  // values hold only for the mean that `auto` stands for
     // The values are those of a ComputedCursor, which has applied `hold` to its operands.
     bool computed = false;
-    std::vector<double> numbers = {};  // room to work in
+    CounterSource* counters = nullptr;  // only if the layout needs Input::counter
+    std::vector<double> numbers = {};   // room to work in
   };
   // A cell, remembered for the next value.
   struct Place {

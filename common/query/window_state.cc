@@ -2,18 +2,18 @@
 
 namespace dunlin::query {
 
-WindowState::WindowState(const FieldCells& cells, const Rhythm& earlier)
+WindowState::WindowState(const FieldCells& cells, const Series& series, const Rhythm& earlier)
     : cells_(cells),
       ends_(cells.layout.fills || cells.needs(Input::first) || cells.needs(Input::last)) {
   if (cells.needs(Input::weighted) || cells.needs(Input::states))
     holding_ = std::make_unique<Holding>(cells, earlier);
-  if (cells.needs(Input::counter)) counter_ = std::make_unique<CounterState>(cells);
+  if (cells.needs(Input::counter)) counter_ = std::make_unique<CounterState>(cells, series);
 }
 
 bool WindowState::accepts(const FieldCells::Shared& shared, const Rollup& rollup) {
   BucketLayout& layout = shared.layout;
   if (rollup.single) return true;
-  if (layout.needs(Input::counter) && !CounterState::accepts(rollup)) return false;
+  if (layout.needs(Input::counter) && !shared.counters->accepts(rollup)) return false;
   if (!shared.range.overlaps(rollup.times)) return true;
   return !layout.needs(Input::numbers) && (!layout.holds() || Holding::accepts(shared, rollup)) &&
          layout.fits(rollup.times);

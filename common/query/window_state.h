@@ -10,7 +10,7 @@ namespace dunlin::query {
 class WindowState {
  public:
   // `earlier` is the rhythm of the values before the range.
-  WindowState(const FieldCells& cells, const Rhythm& earlier);
+  WindowState(const FieldCells& cells, const Series& series, const Rhythm& earlier);
 
   // Returns whether a rollup is as good as its readings.
   static bool accepts(const FieldCells::Shared& shared, const Rollup& rollup);

@@ -863,6 +863,28 @@ paths:
                 room: {type: string, nullable: true}
                 retired: {type: boolean, nullable: true}
       responses: *object
+  /v1/exchanges:
+    post:
+      operationId: markExchange
+      tags: [readings, gateway]
+      summary: Marks the largest step of a counter as the exchange of its meter, or removes marks.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [stream, field, from, to]
+              properties:
+                stream: {type: string}
+                field: {type: string}
+                from: {type: integer, format: int64}
+                to: {type: integer, format: int64}
+                devices: {type: array, items: {type: string}}
+                tags: {type: object, additionalProperties: {type: array, items: {type: string}}}
+                action: {type: string, enum: [exchange, consumption, undo]}
+                dry_run: {type: boolean}
+      responses: *object
   /v1/sensors/attach:
     post:
       operationId: attachHistory

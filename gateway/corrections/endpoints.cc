@@ -16,6 +16,7 @@
 #include "common/series/cursor.h"
 #include "gateway/corrections/attachment.h"
 #include "gateway/corrections/dependents.h"
+#include "gateway/corrections/exchanges.h"
 #include "gateway/corrections/statement.h"
 #include "gateway/corrections/undo.h"
 #include "gateway/feature.h"
@@ -554,6 +555,7 @@ void add_correction_endpoints(Context& context) {
   };
   posts("/v1/corrections", post_correction);
   posts("/v1/sensors/attach", std::bind_front(attach_history, std::ref(context)));
+  posts("/v1/exchanges", post_exchange);
   posts("/v1/corrections/undo", std::bind_front(settle_correction, "undo"));
   posts("/v1/corrections/purge", std::bind_front(settle_correction, "purge"));
   context.route("GET", "/v1/corrections", Permission::read,

@@ -9,42 +9,51 @@ namespace dunlin::gateway {
 
 namespace {
 
-// What the rules for counters see of a value or a rollup.
-struct CounterEnds {
-  double first, last;
-  bool single = true;
-  bool stray = false;  // a query reports it, as an outlier or a part of a rebound
+// What the rules for counters see of a value or a rollup. A query judges only single values.
+struct CounterEnds : series::CounterStretch {
+  bool stray = false;  // an outlier, or an end of an excursion; a rollup with it has no increase
+  bool jump = false;   // it stands beside a lone jump, which may be the exchange of a meter
   bool edge = false;   // values beyond the known ones may make it a stray
 };
 
-// Marks the strays as WindowState finds them, and at least `edge` items at each edge.
-void mark_strays(std::vector<CounterEnds>& all, std::size_t edge) {
-  const std::size_t size = all.size();
-  series::ReboundDetector rebounds;
-  std::vector<std::size_t> accepted{0};  // all but the outliers
-  for (std::size_t i = 1; i < size; ++i) {
-    const double from = all[accepted.back()].last, to = all[i].first;
-    all[i].stray = all[i].single && i + 1 < size && series::is_outlier(from, to, all[i + 1].first);
-    if (all[i].stray) continue;
-    for (std::size_t off = rebounds.step(from, to); off > 0; --off)
-      all[accepted[accepted.size() - off]].stray = true;
-    if (!all[i].single) rebounds = {};
-    accepted.push_back(i);
+// Marks the values that stay single at one edge. `all` begins at that edge.
+template <typename Iterator>
+void mark_edge(Iterator all, std::ptrdiff_t size, std::ptrdiff_t edge, bool reversed) {
+  for (std::ptrdiff_t i = 0; i < std::min(edge, size) && all[i].single; ++i) all[i].edge = true;
+  // Each of the first changes may be one half of an excursion, however long the counter has rested.
+  for (std::ptrdiff_t i = 1, changes = 0; i < size && changes < 3 && all[i - 1].steady; ++i) {
+    CounterEnds &before = all[reversed ? i : i - 1], &after = all[reversed ? i - 1 : i];
+    if (before.last == after.first) continue;
+    changes += 1;
+    after.edge = after.edge || series::is_far_off(before.last, after.first) ||
+                 series::is_far_off(after.first, before.last);
   }
-  // A jump near an edge may be one half of a rebound.
-  const auto jumps = [&all](std::size_t i) {
-    return series::is_reset(all[i - 1].last, all[i].first) ||
-           series::is_reset(all[i].first, all[i - 1].last);
-  };
-  std::size_t front = edge, back = edge;
-  for (std::size_t n = edge + 1; n <= series::ReboundDetector::kValuesMax && n < size; ++n) {
-    if (jumps(n) && std::ranges::all_of(std::span(all).first(n), &CounterEnds::single)) front = n;
-    if (jumps(size - n) && std::ranges::all_of(std::span(all).last(n), &CounterEnds::single))
-      back = n;
+}
+
+// Marks what CounterState must see, and at least `edge` items at each edge.
+void mark_strays(std::vector<CounterEnds>& all, std::ptrdiff_t edge) {
+  std::vector<CounterEnds*> kept;  // all but the outliers
+  kept.reserve(all.size());
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    all[i].stray = i > 0 && i + 1 < all.size() && all[i].single &&
+                   series::is_outlier(kept.back()->last, all[i].first, all[i + 1].first);
+    if (!all[i].stray) kept.push_back(&all[i]);
   }
-  for (std::size_t i = 0; i < std::min(front, size) && all[i].single; ++i) all[i].edge = true;
-  for (std::size_t i = size; i > 0 && size - i < back && all[i - 1].single; --i)
-    all[i - 1].edge = true;
+  const auto at = [&kept](std::size_t i) -> const series::CounterStretch& { return *kept[i]; };
+  for (std::size_t i = 1; i < kept.size(); ++i) {
+    CounterEnds &before = *kept[i - 1], &after = *kept[i];
+    if (!series::is_jump(before.last, after.first)) continue;
+    if (const std::size_t end = series::end_of_excursion(i, kept.size(), at); end > 0)
+      after.stray = kept[end]->stray = true;
+    if (series::falls_below_zero(before.last, after.first)) after.stray = true;
+    const double earlier = i > 1 ? kept[i - 2]->last : before.last,
+                 later = i + 1 < kept.size() ? kept[i + 1]->first : after.first;
+    if (before.single && after.single &&
+        series::is_lone_jump(earlier, before.last, after.first, later))
+      before.jump = after.jump = true;
+  }
+  mark_edge(all.begin(), std::ssize(all), edge, false);
+  mark_edge(all.rbegin(), std::ssize(all), edge, true);
 }
 
 double rises_per_fall(std::span<const TimedValue> values) {
@@ -278,9 +287,12 @@ void join_neighbours(std::span<const series::Rollup> rollups, std::vector<series
   }
   std::vector<CounterEnds> ends;
   for (const series::Rollup& each : rollups)
-    ends.push_back({each.first.number(), each.last.number(), each.single});
+    ends.push_back(
+        {{each.times, each.first.number(), each.last.number(), each.single, each.steady}});
   mark_strays(ends, 2);
-  const auto alone = [&ends](std::size_t i) { return ends[i].stray || ends[i].edge; };
+  const auto alone = [&ends](std::size_t i) {
+    return ends[i].single && (ends[i].stray || ends[i].jump || ends[i].edge);
+  };
   const std::vector<bool> changes = find_changes(rollups);
   const std::vector<bool> silences = find_silences(rollups.size(), [&rollups](std::size_t i) {
     const series::Rollup& each = rollups[i];
@@ -303,23 +315,32 @@ std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values, serie
   if (detail == series::Detail::moments) find_decimals(values);
   std::vector<CounterEnds> ends;
   ends.reserve(values.size());
-  for (const TimedValue& each : values) ends.push_back({each.value.number(), each.value.number()});
+  for (const TimedValue& each : values)
+    ends.push_back({{{each.time, each.time}, each.value.number(), each.value.number()}});
   mark_strays(ends, detail == series::Detail::moments ? 2 : 1);
   const std::vector<bool> silences = find_silences(values.size(), [&values](std::size_t i) {
     return HeldEnds{{values[i].time, values[i].time}, values[i].value};
   });
   // Noise rises as often as it falls. Its rollups must stay small, so its increase becomes unknown.
-  const bool noisy =
-      std::ranges::count_if(ends, &CounterEnds::stray) > 8 && rises_per_fall(values) < 1.5;
+  const auto is_marked = [](const CounterEnds& each) { return each.stray || each.jump; };
+  const std::int64_t days =
+      values.empty() ? 0 : (values.back().time - values.front().time) / series::kDayMicros;
+  const bool noisy = std::ranges::count_if(ends, is_marked) > 8 * std::max<std::int64_t>(days, 1) &&
+                     rises_per_fall(values) < 1.5;
   for (std::size_t begin = 0, stop = 0; begin < values.size(); begin = stop) {
     const UtcMicros next_hour = series::start_of_hour(values[begin].time) + series::kHourMicros;
     while (stop < values.size() && values[stop].time < next_hour) ++stop;
     if (add_interleaved(std::span(values).subspan(begin, stop - begin), detail, out)) continue;
     const auto hour = std::span(ends).subspan(begin, stop - begin);
-    const bool few =
-        noisy ? hour.size() <= 4
-              : std::ranges::count_if(hour, &CounterEnds::stray) <= 8 + std::ssize(hour) / 16;
-    const auto alone = [&](std::size_t i) { return ends[i].edge || (few && ends[i].stray); };
+    const auto are_few = [&](auto marked) {
+      return noisy ? hour.size() <= 4
+                   : std::ranges::count_if(hour, marked) <= 8 + std::ssize(hour) / 16;
+    };
+    // Many jumps in one hour are the ticks of a coarse counter, and no exchanges.
+    const bool few = are_few(&CounterEnds::stray), few_jumps = are_few(&CounterEnds::jump);
+    const auto alone = [&](std::size_t i) {
+      return ends[i].edge || (few && ends[i].stray) || (few_jumps && ends[i].jump);
+    };
     const bool states = detail == series::Detail::moments &&
                         is_hour_of_states(std::span(values).subspan(begin, stop - begin));
     const auto continues = [&](std::size_t i) {

@@ -12,9 +12,9 @@ struct TimedValue {
   std::size_t owner = 0;  // any number; values of different owners never share a rollup
 };
 // Returns the rollups of all values that a series has in some time, which come in their order.
-// Rollup::field is the owner. The values that a query must judge itself stay single: strays of a
-// counter, and those at both edges, whose neighbours only the query knows. A state gets a
-// rollup for each of its changes.
+// Rollup::field is the owner. The values that a query must judge itself stay single: the outliers
+// and jumps of a counter, and those at both edges, whose neighbours only the query knows. A state
+// gets a rollup for each of its changes.
 std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values,
                                            series::Detail detail = series::Detail::moments);
 

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <algorithm>
-#include <array>
+#include <cmath>
 #include <cstddef>
-#include <utility>
+
+#include "common/series/selector.h"
 
 // How the values of a counter become its increase. docs/reference/sql.md, "Counters", has the rules
 // for users. Queries and the writer of rollups share them.
@@ -12,6 +12,10 @@ namespace dunlin::series {
 // Returns whether a counter has started again from 0. A fall by up to a tenth is only jitter.
 inline bool is_reset(double before, double after) {
   return after >= 0 && after < 0.9 * before;
+}
+
+inline double amount_of_step(double before, double after) {
+  return is_reset(before, after) ? after : after - before;
 }
 
 // Returns whether a counter has become negative. That may be an error code or a meter that runs
@@ -31,52 +35,63 @@ inline bool is_outlier(double before, double value, double after) {
   return after < 0.9 * value && (resumes || value >= 100 * after);
 }
 
-// Recognises a counter that stays far off for a few values and then jumps back. That may be a fault
-// of the sensor, or a reset beside a burst as in a rain gauge. So it counts, with a warning.
-class ReboundDetector {
- public:
-  static constexpr std::size_t kValuesMax = 5;
+// Smaller steps are common in counters that have just started, and do little harm.
+inline constexpr double kJumpMin = 10;
+inline constexpr std::int64_t kDropoutMicrosMax = 3 * kDayMicros;
 
-  // Takes the next step of the counter. If it is such a jump, returns how many values were off.
-  // Returns at least 1 for a fall below zero, which a query must see too.
-  std::size_t step(double from, double to) {
-    recent_[steps_++ % recent_.size()] = from;
-    return std::max(
-        {after_leap(from, to), since_same_level(to), std::size_t{falls_below_zero(from, to)}});
-  }
+// Returns whether a value is so far from the level of a counter that it may be a dropout.
+inline bool is_far_off(double level, double value) {
+  return level > 0 && (value < 0.9 * level || level < 0.9 * value) &&
+         (value <= 0 || std::abs(level - value) >= kJumpMin);
+}
 
- private:
-  // Counts the values since the counter was within a tenth of `to`, if it has left with a jump.
-  std::size_t since_same_level(double to) const {
-    for (std::size_t off = 0; off <= kValuesMax && off < steps_; ++off) {
-      const double value = recent_[(steps_ - 1 - off) % recent_.size()];
-      if (value < 0.9 * to || to < 0.9 * value) continue;
-      if (off == 0 || to <= 0) return 0;
-      const double next = recent_[(steps_ - off) % recent_.size()];
-      return next < 0.9 * value || value < 0.9 * next ? off : 0;
-    }
-    return 0;
-  }
+// Returns whether a counter is back at its level. The first tips of a rain gauge always reach the
+// same few values.
+inline bool is_back(double level, double value) {
+  return std::abs(value - level) <= level / 10 && (value != level || level >= 3);
+}
 
-  // Counts the values since a leap or a fall that is so large that the level need not be the same.
-  std::size_t after_leap(double from, double to) {
-    constexpr double kLeapMin = 1000;
-    low_ += 1;
-    high_ += 1;
-    if (is_reset(from, to)) {
-      fell_from_ = from;
-      low_ = 0;
-      return high_ <= kValuesMax ? std::exchange(high_, kValuesMax) : 0;
-    }
-    if (to >= 2 * from && to - from >= kLeapMin) high_ = 0;
-    const bool returns = from <= fell_from_ / 10 && to >= 0.9 * fell_from_ && to <= 2 * fell_from_;
-    return low_ <= kValuesMax && returns ? low_ : 0;
-  }
+// Returns whether a step is large enough for the exchange of a meter.
+inline bool is_large(double before, double after) {
+  return std::abs(after - before) >= std::abs(before) / 100 &&
+         std::abs(amount_of_step(before, after)) >= kJumpMin;
+}
 
-  std::array<double, 8> recent_ = {};  // a ring buffer of the last values
-  std::size_t steps_ = 0;
-  double fell_from_ = 0;
-  std::size_t low_ = kValuesMax, high_ = kValuesMax;  // the steps since the last reset, and leap
+// Returns whether a step may be a part of a dropout, or an exchange.
+inline bool is_jump(double before, double after) {
+  return std::abs(after - before) >= std::abs(before) / 100 &&
+         (is_large(before, after) || is_far_off(before, after) || is_far_off(after, before));
+}
+
+// Returns whether the middle one of three steps is large, and a hundred times each of the others.
+inline bool is_lone_jump(double earlier, double before, double after, double later) {
+  return is_large(before, after) &&
+         100 * std::max(std::abs(before - earlier), std::abs(later - after)) <=
+             std::abs(amount_of_step(before, after));
+}
+
+// One or several consecutive values of a counter.
+struct CounterStretch {
+  TimeSpan times = {};
+  double first = 0, last = 0;
+  bool single = true;
+  bool steady = true;  // all its values are `first`
 };
+
+// In an *excursion*, a counter stands far off for several values, and then jumps back. If the
+// stretch `begin` starts one, returns the stretch that is back, and else 0. `at(i)` returns each of
+// `size` stretches, which have no outliers.
+template <typename At>
+std::size_t end_of_excursion(std::size_t begin, std::size_t size, At at) {
+  const CounterStretch &level = at(begin - 1), &off = at(begin);
+  if (!is_far_off(level.last, off.first)) return 0;
+  std::size_t end = begin;
+  while (end < size && at(end).steady && at(end).first == off.first) ++end;
+  if (end == size || end - begin < (off.single ? 2U : 1U)) return 0;
+  const CounterStretch& back = at(end);
+  const bool returns = is_back(level.last, back.first) && is_far_off(back.first, off.first) &&
+                       back.times.first - level.times.last <= kDropoutMicrosMax;
+  return returns ? end : 0;
+}
 
 }  // namespace dunlin::series

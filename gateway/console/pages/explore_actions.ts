@@ -10,6 +10,7 @@ import { editField } from "../sensor_editor";
 import { keyOf } from "../sensor_list";
 import { views } from "../views";
 import { editComputed, mayCompute } from "./computed_value";
+import { markExchange } from "./exchange";
 import { pin } from "./pin";
 import { editRule } from "./rule_editor";
 import { SpikeSelector } from "./spike";
@@ -62,6 +63,8 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
       deletion.focus();
     });
   });
+  const exchange = action("Mark the exchange of a meter", "M4 8h15l-4-4M20 16H5l4 4",
+    () => markExchange(panel));
   const change = action("Change", "M18 7V4H6l7 8-7 8h12v-3",
     () => editComputed(panel.subject.stream, { onRemoved: onRemove }));
   const remove = onRemove && button(icon("M6 6l12 12M18 6L6 18"), onRemove,
@@ -74,15 +77,17 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     // A deletion cannot select by label, so it would reach devices that the chart does not show.
     deletion.hidden = !selector && (!lines.length || panel.computed ||
       ["text", "bool"].includes(field!.type) || panel.options.labels.length > 0);
+    exchange.hidden = !isOneSensor() || panel.computed ||
+      !["increase", "rate"].includes(panel.shown?.aggregate ?? "");
     rule.hidden = subject.others.length > 0;  // a rule watches one stream
     selector?.onDraw();
   }
 
   for (const each of [change, rule, pinning]) each.classList.add("labelled");
-  change.hidden = edit.hidden = open.hidden = deletion.hidden = true;
+  change.hidden = edit.hidden = open.hidden = deletion.hidden = exchange.hidden = true;
   const panel: Panel = new Panel(page, params, window, { ...extras, onDraw, buttons: [
     onRemove && open,
-    session.may_manage && [edit, deletion, mayCompute() && change, rule],
+    session.may_manage && [edit, deletion, exchange, mayCompute() && change, rule],
     session.may_write && pinning, remove] });
   // A view that fails is never drawn, and needs this button most. Explore shows errors of views().
   if (mayCompute()) views().then(all => (change.hidden = !all.has(panel.subject.stream)), () => {});

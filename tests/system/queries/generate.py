@@ -40,12 +40,17 @@ class Generator:
     def make_series(self, device, room, size, offset):
         """Yields readings. The offset keeps the times of different series apart."""
         at, total = self.start + offset, self.pick(3, 8000)
+        off_until, off_value = 0, 0
         for n in range(size):
             at += self.pick(1, 1, 1, 1, 2) * self.step if self.chance(1 - self.repeats) else 0
             at += self.pick(1, 2, 5) * HOUR if self.chance(3 / size) else 0
             total = max(0, total + self.pick(0, 0.25, 0.5, 1, 2) - self.chance(0.02))
             total = self.pick(0, 1, total // 2) if self.chance(2 / size) else total
-            fields = {"total": float(total), "level": self.random.randrange(-500, 3600) / 10,
+            total += 5000 if self.chance(0.5 / size) else 0  # a new meter
+            if self.chance(2 / size):
+                off_until, off_value = n + self.pick(2, 3, size // 40 + 2), self.pick(0.0, 0.0, 65535.0)
+            fields = {"total": off_value if n < off_until else float(total),
+                      "level": self.random.randrange(-500, 3600) / 10,
                       "state": self.pick("open", "shut", "stuck")}
             at_edge = (at + self.step) % HOUR <= self.step
             if self.chance(self.glitches * (1 if at_edge else 20 / size)):
@@ -163,12 +168,10 @@ class Generator:
             start, end = sorted((self.some_time(), self.some_time()))
             end = min(end, start + {"20m": 6 * HOUR, "1h": DAY}.get(every, math.inf)) + self.step
         edges = list(buckets(start, end, every, zone)) if every else [(start, end)]
-        skipped = []
         hours = {label: list(map(model.by_hour, group)) for label, group in groups.items()}
         for group in groups.values() if is_counter else ():
             for series in group:
-                series[:], times = model.without_outliers(series)
-                skipped += times
+                series[:] = model.totals_of_counter(series)
 
         for group in groups.values() if holds else ():
             group[:] = map(model.Held, group)
@@ -217,14 +220,8 @@ class Generator:
                     low, high, covered = value, value, False
                 if states_expired and (low is not None or (fill and not covered)):
                     self.expired_row(every and edge[0], label, low, high)
-        if auto:  # an export also has the counter
-            self.lines += ["  warning? skipped", "  warning? jumped back"]
-        if is_counter:
-            self.lines.append("  warning? jumped back")
-        if any(map(inside, skipped)):
-            self.lines.append("  warning skipped")
-        elif is_counter and (skipped or selector):  # SQL may read more series than it shows
-            self.lines.append("  warning? skipped")
+        if auto or is_counter:  # an export also has the counter
+            self.lines.append("  warning? dunlin reading exchange")
 
     def ask_values(self, field):
         groups, start = self.groups(field), self.some_time()

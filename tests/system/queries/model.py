@@ -2,13 +2,14 @@
 
 A series is a list of (time, value), by time and then in the order of writing.
 """
+import itertools
 import math
 import statistics
 
 import pandas
 
 from tests.system.queries.sensors import silences
-from tests.system.queries.times import HOUR, SECOND
+from tests.system.queries.times import DAY, HOUR, SECOND
 
 
 def as_number(value):
@@ -27,14 +28,63 @@ def is_outlier(a, b, c):
 
 
 def without_outliers(series):
-    """Returns the accepted values of a counter, and the times of the others."""
-    accepted, skipped = [], []
+    """Returns the accepted values of a counter, each with the value that follows it."""
+    accepted = []
     for n, (at, value) in enumerate(series):
-        if 0 < n < len(series) - 1 and is_outlier(accepted[-1][1], value, series[n + 1][1]):
-            skipped.append(at)
+        later = series[n + 1][1] if n + 1 < len(series) else None
+        if n == 0 or later is None or not is_outlier(accepted[-1][1], value, later):
+            accepted.append((at, value, later))
+    return accepted
+
+
+def is_reset(a, b):
+    return 0 <= b < 0.9 * a
+
+
+def is_far_off(level, value):
+    return level > 0 and min(level, value) < 0.9 * max(level, value) and (value <= 0 or abs(level - value) >= 10)
+
+
+def excursions(times, values):
+    """Yields the places at which a counter goes far off for several equal values, and comes back."""
+    for n in range(1, len(values)):
+        level, off = values[n - 1], values[n]
+        if is_far_off(level, off):
+            end = next((m for m in range(n, len(values)) if values[m] != off), n)
+            back = values[end]
+            if (end - n > 1 and abs(back - level) <= level / 10 and (back != level or level >= 3)
+                    and is_far_off(back, off) and times[end] - times[n - 1] <= 3 * DAY):
+                yield n, end
+
+
+def totals_of_counter(series):
+    """Returns how much a counter has counted up to each accepted value. It must span under a week."""
+    times, values, later = zip(*without_outliers(series))
+    steps = [0] + [b if is_reset(a, b) else b - a for a, b in zip(values, values[1:])]
+    large = {n for n in range(1, len(steps))
+             if abs(steps[n]) >= 10 and abs(values[n] - values[n - 1]) >= abs(values[n - 1]) / 100}
+    usual, away = list(steps), dict(excursions(times, values))
+    for n in large:
+        usual[n] = 0 if is_reset(values[n - 1], values[n]) else abs(steps[n])
+    for n in [*away, *away.values()]:
+        usual[n] = 0
+    dropouts = {n: end for n, end in away.items() if times[end] - times[n - 1] <= HOUR or (
+        sum(usual[:n]) < values[n - 1] / 2 and (sum(usual[:n]) > 0 or sum(usual[end:]) > 0 or len(away) == 1))}
+    mended = dict.fromkeys(dropouts, 0) | {end: values[end] - values[n - 1] for n, end in dropouts.items()}
+    for n in large - mended.keys():
+        size, pause = abs(steps[n]), times[n] - times[n - 1]
+        if n < 2 or later[n] is None or 100 * max(abs(values[n - 1] - values[n - 2]), abs(later[n] - values[n])) > size:
+            continue
+        sides = [(sum(usual[:n]), times[n - 1] - times[0]), (sum(usual[n + 1:]), times[-1] - times[n])]
+        pace = max([0] + [amount / length for amount, length in sides if length])
+        if is_reset(values[n - 1], values[n]):
+            exchanged = 0 < pace * 100 < size / max(pause, 1)
         else:
-            accepted.append((at, value))
-    return accepted, skipped
+            exchanged = (sides[0][0] > 0 and sides[0][1] + sides[1][1] >= 3 * HOUR
+                         and size > pace * max(500 * pause, 30 * DAY))
+        if exchanged:
+            mended[n] = 0
+    return list(zip(times, itertools.accumulate(mended.get(n, step) for n, step in enumerate(steps))))
 
 
 def percentile(numbers, percent):
@@ -87,7 +137,7 @@ def filled(series, at, fill, hold):
 
 
 def counter(name, series, start, end, fill, hold):
-    """Returns the increase or the rate of accepted values."""
+    """Returns the increase or the rate of totals_of_counter()."""
     steps, seconds = [], 0
     for (t0, v0), (t1, v1) in zip(series, series[1:]):
         if t1 < start or t0 > end:
@@ -96,7 +146,7 @@ def counter(name, series, start, end, fill, hold):
         if 0 < t1 - t0 <= hold:
             share = (min(t1, end) - max(t0, start)) / (t1 - t0)
         if share > 0:
-            steps.append(share * (v1 if v1 < v0 and v1 < 0.9 * v0 else v1 - v0))
+            steps.append(share * (v1 - v0))
             seconds += share * (t1 - t0) / SECOND
     if name == "rate":
         return math.fsum(steps) / seconds if seconds else None

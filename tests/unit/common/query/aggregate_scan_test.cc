@@ -498,7 +498,7 @@ TEST_F(KnownAggregates, ACounterGivesTheEnergyOfLocalDaysFromSummaries) {
   EXPECT_EQ(answer(days), "144 150 144 ");
 }
 
-TEST_F(KnownAggregates, OutliersAreSkippedAndNamedAfterRetention) {
+TEST_F(KnownAggregates, OutliersAreSkippedAfterRetention) {
   std::vector<storage::fleet::IntegerRow> rows;
   for (std::int64_t minute = 0; minute <= 240; ++minute)
     rows.push_back({minute * 60 * kSecond, {50'000 + minute}});
@@ -512,8 +512,7 @@ TEST_F(KnownAggregates, OutliersAreSkippedAndNamedAfterRetention) {
   ASSERT_EQ(answer("SELECT count(*) FROM meter"), "0 ");
   const std::string sql = "SELECT v FROM meter('2h', 'increase')";
   EXPECT_EQ(answer(sql), "12 12 ");
-  EXPECT_THAT(test::texts_of(Reader::open(path_)->query(sql)->warnings),
-              testing::ElementsAre(testing::ContainsRegex("skipped.*v = 0, .*v = 90000, .*v = 0")));
+  EXPECT_THAT(test::texts_of(Reader::open(path_)->query(sql)->warnings), testing::IsEmpty());
 }
 
 TEST_F(KnownAggregates, RollupsMergeInTiersAndKeepTheirAnswers) {
