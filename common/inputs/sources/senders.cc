@@ -19,7 +19,7 @@ namespace {
 constexpr std::size_t kSendersMax = 256, kSenderFieldsMax = 16;
 // For so many messages, a new address may still turn out to be that of a known sender.
 constexpr std::int64_t kProbationMessages = 4;
-constexpr std::int64_t kAssumedPause = 60'000'000;  // of a sender that has sent only once
+constexpr std::int64_t kAssumedPause = 3'600'000'000;  // of a sender that has sent only once
 // A device cannot hand its address to another one within this time.
 constexpr std::int64_t kAddressHandoverMin = 1'000'000;
 

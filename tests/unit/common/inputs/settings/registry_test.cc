@@ -45,9 +45,9 @@ TEST(WaitFor, EndsAtTheTimeoutOrOnAStopRequest) {
 TEST(Inputs, RefuseKeysThatWouldHaveNoEffect) {
   const std::string mqtt = "type = 'mqtt'\nurl = 'mqtt://x'\ntopics = ['#']\n";
   for (const std::string& keys :
-       {mqtt + "ignore = ['a']\n[input.fields]\nt = 't'\n", mqtt + "timezone = '+01:00'\n",
+       {mqtt + "ignore = ['a']\n[input.fields]\nt = 't'\n", mqtt + "time_format = 'unix'\n",
         mqtt + "password_file = '/dev/null'\n", mqtt + "format = 'senml'\neach = 'all'\n",
-        std::string("type = 'csv'\nfile = 'a.csv'\ntime_format = 'unix'\n"),
+        std::string("type = 'csv'\nfile = 'a.csv'\ntime = ''\ntime_format = 'unix'\n"),
         std::string("type = 'modbus'\nurl = 'tcp://x'\n[[input.register]]\nfield = 'a'\n"
                     "address = 1\nword_order = 'little'\n")})
     EXPECT_EQ(test::make_input(keys).errors.size(), 1U) << keys;

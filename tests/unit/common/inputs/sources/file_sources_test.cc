@@ -16,7 +16,7 @@ class FileSourcesTest : public ::testing::Test {
     for (int hour = first_hour; hour <= last_hour; ++hour)
       text += std::to_string(1'700'000'000 + hour * 3600) + "," + std::to_string(value) + "\n";
     paths_.push_back(dir_.write(name, text));
-    Result<config::Document> keys = config::Document::parse("time = 'time'", "test.toml", {});
+    Result<config::Document> keys = config::Document::parse("", "test.toml", {});
     const InputFormat format =
         InputFormat::from(keys->root(), "csv", "s", DataFormat::Source::file);
     FileSources sources({.memory = dir_.file("input")}, format, {});
