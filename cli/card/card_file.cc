@@ -33,6 +33,8 @@ std::string card_text(std::string_view bytes) {
                                : is_utf8(bytes) ? "UTF-8"
                                                 : "WINDOWS-1252";
   std::string text = decode_leniently(bytes, encoding);
+  // A tool may have appended a line feed of one byte to UTF-16.
+  if (zero != bytes.npos && text.ends_with(kUndecodable)) text.pop_back();
   std::ranges::replace(text, kUndecodable, '?');
   return config::plain_spaces(std::move(text));
 }
