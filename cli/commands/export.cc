@@ -134,7 +134,8 @@ void add_export_command(CLI::App& app, Command& chosen) {
       ->needs(every);
   command
       ->add_option("--hold", options->hold,
-                   "Let a value hold for at most this long, such as 15m (default: no limit)")
+                   "Let a value hold for at most this long, such as 15m (default: until a regular "
+                   "sensor falls silent)")
       ->needs(every);
   command
       ->add_option("--group-by", options->group_by,
