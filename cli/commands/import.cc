@@ -511,9 +511,11 @@ Result<int> import_file(const NodeArguments& args, ImportOptions options,
     return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};
   DUNLIN_ASSIGN(const std::unique_ptr<InputFile> file, InputFile::open(args.file, given.encoding));
   DUNLIN_ASSIGN(const std::string_view start, file->peek());
-  if (start.empty() && !options.database.empty())
+  if (start.empty() && !(options.database.empty() && options.keys.empty()))
     return {Errc::invalid_argument, args.file + " is empty; check whether the export has failed"};
-  const FileFormat format = format_of_file(start);
+  FileFormat format = format_of_file(start);
+  // The reader of JSON can then name a first line that is none.
+  if (format == FileFormat::csv && lower(args.file).ends_with(".json")) format = FileFormat::json;
   options.format = !given.format.empty()              ? given.format
                    : options.keys.contains("pattern") ? "regex"
                    : format == FileFormat::csv        ? "csv"

@@ -116,7 +116,9 @@ Result<std::unique_ptr<InputFile>> InputFile::open(const std::string& path,
   if (start.starts_with(kGzipMagic) || start.starts_with(kZstdMagic))
     input->decoder_ = std::make_unique<Decoder>(start.starts_with(kZstdMagic));
   (input->decoder_ ? input->compressed_ : input->encoded_) = std::move(start);
-  DUNLIN_TRY(input->peek());
+  DUNLIN_ASSIGN(const std::string_view text, input->peek());
+  input->has_bare_returns_ = !formats::check_line_ends(text).ok();
+  if (input->has_bare_returns_) std::ranges::replace(input->text_, '\r', '\n');
   return {std::move(input)};
 }
 
@@ -151,6 +153,7 @@ Result<std::string_view> InputFile::peek() {
     if (!fits.ok() && decoded_.ok())
       decoded_ = {Errc::malformed, fits.error().context + kEncodingAdvice};
   }
+  if (has_bare_returns_) std::ranges::replace(text_, '\r', '\n');
   return std::string_view(text_);
 }
 
@@ -178,11 +181,10 @@ Result<void> InputFile::read_rows(
   bool goes_on = true;
   const formats::LineSplitter::OnLine on_row =
       [&](std::uint64_t, const Result<std::string_view>& row) { goes_on = goes_on && take(row); };
-  for (bool first = true; goes_on; first = false) {
+  while (goes_on) {
     DUNLIN_ASSIGN(const std::string_view ahead, peek());
     DUNLIN_TRY(decoded_);
     if (ahead.empty()) break;
-    if (first) DUNLIN_TRY(formats::check_line_ends(ahead));
     const std::string_view text = ahead.substr(0, kReadBytes);
     rows.feed(text, on_row);
     skip(text.size());

@@ -41,7 +41,7 @@ class InputFile {
   // kUndecodable.
   const Result<void>& decoded() const { return decoded_; }
   // Passes the remaining rows to `take` until that returns false. Returns the errors of peek() and
-  // decoded(), and of check_line_ends().
+  // decoded().
   Result<void> read_rows(formats::LineSplitter::CsvDelimiter delimiter,
                          const std::function<bool(const Result<std::string_view>& row)>& take);
 
@@ -50,7 +50,9 @@ class InputFile {
   // Returns the share of the file that has been read, 0 to 1; nothing for a pipe.
   std::optional<double> fraction() const;
   // Returns whether others can read the same text by opening the path.
-  bool is_plain_file() const { return size_ && !decoder_ && path_ != "-" && !has_encoding_; }
+  bool is_plain_file() const {
+    return size_ && !decoder_ && path_ != "-" && !has_encoding_ && !has_bare_returns_;
+  }
 
  private:
   class Decoder;
@@ -68,6 +70,7 @@ class InputFile {
   std::string compressed_, encoded_, text_;
   std::size_t at_ = 0;  // position of the next byte in `text_`
   bool ended_ = false;
+  bool has_bare_returns_ = false;  // as line ends, which become line feeds
 };
 
 // A file without a name in $TMPDIR, or else in /var/tmp, because /tmp may be in memory.

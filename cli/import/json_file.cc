@@ -8,6 +8,7 @@
 #include "common/base/text/text.h"
 #include "common/core/log/limits.h"
 #include "common/formats/json_lines.h"
+#include "common/formats/json_reader.h"
 #include "common/formats/text.h"
 
 namespace dunlin::cli {
@@ -108,7 +109,7 @@ Result<void> write_json_in_parts(InputFile& file, std::FILE* out) {
     file.skip(more.size());
   }
   DUNLIN_TRY(file.decoded());
-  OrderedJson document = parse_json<OrderedJson>(text);
+  OrderedJson document = parse_json<OrderedJson>(formats::repaired_json(text));
   const JsonList list = longest_list_in(document);
   if (list.elements == nullptr)
     return {Errc::malformed,
@@ -130,7 +131,7 @@ std::vector<JsonSample> json_samples(const formats::FileRows& lines) {
   lines([&](std::string_view line) {
     if (formats::without_blanks(line).empty() || joined.add(line) != JsonLines::State::whole)
       return true;
-    OrderedJson document = parse_json<OrderedJson>(joined.document());
+    OrderedJson document = parse_json<OrderedJson>(formats::repaired_json(joined.document()));
     const JsonList list = longest_list_in(document);
     documents.add(document);
     if (list.elements != nullptr) {

@@ -3,6 +3,7 @@
 #include <sqlite3.h>
 
 #include <algorithm>
+#include <cmath>
 #include <span>
 
 #include "common/base/text/text.h"
@@ -48,6 +49,34 @@ bool is_table_number(std::string_view text) {
   return plain && exact_number(*plain);
 }
 
+// Returns whether a row below the header only lists units, such as ",,kg,[mm]".
+bool lists_units(std::span<const std::string_view> cells) {
+  return cells[0].empty() && std::ranges::all_of(cells, [](std::string_view cell) {
+           return is_missing(cell) || cell.starts_with('[') ||
+                  formats::split_quantity("1 " + std::string(cell));
+         });
+}
+
+// Returns whether the last row is called "Total", and has the sum of the rows above it.
+bool ends_with_total(const std::vector<SqlValues>& rows) {
+  const auto* const label =
+      rows.size() > 2 ? std::get_if<std::string>(&rows.back().front()) : nullptr;
+  if (label == nullptr ||
+      !std::string_view(" total totals sum summe gesamt ").contains(" " + lower(*label) + " "))
+    return false;
+  const auto real_of = [](const SqlValue& value) {
+    if (const auto* const integer = std::get_if<std::int64_t>(&value))
+      return static_cast<double>(*integer);
+    return std::holds_alternative<double>(value) ? std::get<double>(value) : 0;
+  };
+  for (std::size_t column = 1; column < rows.back().size(); ++column) {
+    double sum = 0;
+    for (const SqlValues& row : std::span(rows).first(rows.size() - 1)) sum += real_of(row[column]);
+    if (sum != 0 && std::abs(real_of(rows.back()[column]) / sum - 1) < 1e-9) return true;
+  }
+  return false;
+}
+
 Error error_in_row(std::size_t index, const std::string& what) {
   return {Errc::malformed, "row " + std::to_string(index + 1) + " after the header: " + what};
 }
@@ -91,6 +120,7 @@ Result<TableFile> TableFile::read(InputFile& file, Options options) {
       return std::ranges::all_of(some, &std::string_view::empty);
     };
     if (are_empty(cells) && (quotes_all || !line.contains('"'))) continue;
+    if (table.rows_.empty() && !are_empty(cells) && lists_units(cells)) continue;
     if (cells.size() < width || !are_empty(cells.subspan(width)))
       return error_in_row(table.rows_.size(), "the row has " + count_of(cells.size(), "cell") +
                                                   " instead of " + std::to_string(width));
@@ -193,6 +223,7 @@ Result<std::vector<SqlValues>> TableFile::values(
       }
     }
   }
+  if (ends_with_total(rows)) rows.pop_back();
   return rows;
 }
 

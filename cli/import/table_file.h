@@ -27,7 +27,7 @@ class TableFile {
 
   // Returns the rows for columns with these declared types. Nothing stands for a new column, whose
   // type follows from its values. An empty cell is NULL, and `""` is an empty text. Dates become
-  // ISO 8601. Returns `malformed` for ambiguous numbers and dates.
+  // ISO 8601. Returns `malformed` for ambiguous numbers and dates. Leaves out a last row of totals.
   Result<std::vector<SqlValues>> values(const std::vector<std::optional<std::string>>& types) const;
 
  private:

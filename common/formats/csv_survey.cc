@@ -80,12 +80,14 @@ class Surveyor {
       header = sample_.header_of_readings();
       const bool is_configured =
           !format_.time.empty() || !format_.columns.empty() || !format_.tags.empty();
-      if (is_configured &&
-          (!header || !format_.check_columns(names_in(sample_.rows[*header])).ok())) {
+      if (header && is_reading(sample_.rows[*header])) header.reset();
+      const bool may_lack_header = required_ && !format_.states_header;
+      const bool fits =
+          header ? format_.check_columns(names_in(sample_.rows[*header])).ok() : may_lack_header;
+      if (is_configured && !fits) {
         DUNLIN_ASSIGN(header, configured_header());
       }
-      if (header && !is_configured && is_reading(sample_.rows[*header])) header.reset();
-      if (!header && (!required_ || format_.states_header))
+      if (!header && !may_lack_header)
         return {Errc::not_found, "the rows have no header; add one, or set `header` to false"};
       out_.header = header.has_value();
     }

@@ -61,46 +61,6 @@ const Json* step(const Json& json, const std::string& key) {
   return nullptr;
 }
 
-// Repairs invalid JSON by replacing NaN, infinity and missing values with null, and by removing
-// the leading zeros of numbers. Leaves quoted strings unchanged.
-std::string repaired_json(std::string_view json) {
-  const auto is_word = [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || c == '+';
-  };
-  std::string out;
-  bool quoted = false;
-  for (std::size_t i = 0; i < json.size();) {
-    if (!quoted && json[i] == '0') {
-      const std::size_t before = out.find_last_not_of(" \t\r\n-");
-      const bool leads =
-          before != out.npos && (out[before] == ':' || out[before] == ',' || out[before] == '[');
-      while (leads && json[i] == '0' && i + 1 < json.size() && json[i + 1] >= '0' &&
-             json[i + 1] <= '9')
-        ++i;
-    }
-    std::size_t end = i;
-    while (!quoted && end < json.size() && is_word(json[end])) ++end;
-    const std::string_view word = json.substr(i, end - i);
-    if (word.size() > 2 && is_missing(word)) {
-      out += "null";
-      i = end;
-      continue;
-    }
-    if (json[i] == '"') quoted = !quoted;
-    if (quoted && json[i] == '\\' && i + 1 < json.size()) out += json[i++];
-    out += json[i++];
-    if (!quoted && out.back() == ':') {
-      const std::size_t next = json.find_first_not_of(" \t\r\n", i);
-      if (next != json.npos && (json[next] == ',' || json[next] == '}')) out += "null";
-    }
-    if (end > i) {
-      out += json.substr(i, end - i);
-      i = end;
-    }
-  }
-  return out;
-}
-
 // Puts integers in quotes if they do not fit 64 bits, because the JSON library would round them.
 std::string with_long_integers_quoted(std::string_view json) {
   std::string out;
@@ -269,6 +229,44 @@ void add_mapped(const Field& field, const Json& json, Reading& out) {
 }
 
 }  // namespace
+
+std::string repaired_json(std::string_view json) {
+  const auto is_word = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || c == '+';
+  };
+  std::string out;
+  bool quoted = false;
+  for (std::size_t i = 0; i < json.size();) {
+    if (!quoted && json[i] == '0') {
+      const std::size_t before = out.find_last_not_of(" \t\r\n-");
+      const bool leads =
+          before != out.npos && (out[before] == ':' || out[before] == ',' || out[before] == '[');
+      while (leads && json[i] == '0' && i + 1 < json.size() && json[i + 1] >= '0' &&
+             json[i + 1] <= '9')
+        ++i;
+    }
+    std::size_t end = i;
+    while (!quoted && end < json.size() && is_word(json[end])) ++end;
+    const std::string_view word = json.substr(i, end - i);
+    if (word.size() > 2 && is_missing(word)) {
+      out += "null";
+      i = end;
+      continue;
+    }
+    if (json[i] == '"') quoted = !quoted;
+    if (quoted && json[i] == '\\' && i + 1 < json.size()) out += json[i++];
+    out += json[i++];
+    if (!quoted && out.back() == ':') {
+      const std::size_t next = json.find_first_not_of(" \t\r\n", i);
+      if (next != json.npos && (json[next] == ',' || json[next] == '}')) out += "null";
+    }
+    if (end > i) {
+      out += json.substr(i, end - i);
+      i = end;
+    }
+  }
+  return out;
+}
 
 struct JsonReader::Access {
   const JsonReader& reader;

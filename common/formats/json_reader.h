@@ -15,6 +15,10 @@
 
 namespace dunlin::formats {
 
+// Repairs invalid JSON by replacing NaN, infinity and missing values with null, and by removing
+// the leading zeros of numbers. Leaves quoted strings unchanged.
+std::string repaired_json(std::string_view json);
+
 // Extracts readings from JSON documents. Treats null, NaN and Infinity as missing values; many
 // devices send the last two, although JSON does not allow them. Thread-safe.
 // docs/reference/configuration.md describes the keys.

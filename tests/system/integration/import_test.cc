@@ -46,7 +46,7 @@ TEST(ImportCommand, TakesJsonOtherEncodingsAndTheUsersZone) {
   import("at (UTC),v\n2025-07-21 12:00,3\n");
   import("2025-07-21 07:00,4\n", "--column column_2=v");
   import(R"({"time":1753099200,"stream":"a","fields":{"v":5}})");
-  import("[\n {\"seen\": \"2025-07-21 07:00\",\n  \"v\": 6}\n]\n");
+  import("[\n {\"seen\": \"2025-07-21 07:00\",\n  \"v\": 6, \"w\": NaN}\n]\n");
   import(R"({"made":"2026-01-01T00:00Z","data":{"rows":[{"ms":1753099200000,"v":7}]}})");
   import(R"([{"bn":"a","n":"v","t":1753099200,"v":8}])");
   import("2025-07-21 07:00 v=9\n", R"(--pattern '(?P<time>.*) v=(?P<v>.*)')");

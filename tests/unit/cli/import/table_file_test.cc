@@ -46,6 +46,8 @@ TEST(TableFile, TheWayOfSavingChangesNothing) {
     EXPECT_EQ(table_in(text), "part price since | 'fuse' 1234.5 '2025-07-21'| 'lamp'  '2025-08-01'")
         << text;
   EXPECT_EQ(table_in("Places\n\nname,place\nwell,garden\n"), "name place | 'well' 'garden'");
+  EXPECT_EQ(table_in("a,b\r,kg\rx,1\ry,2\rTotal,3\r"), "a b | 'x' 1| 'y' 2");
+  EXPECT_EQ(table_in("a,b\nx,1\ny,2\nTotal,4\n"), "a b | 'x' 1| 'y' 2| 'Total' 4");
 }
 
 TEST(TableFile, NoRowIsTakenForATitle) {
