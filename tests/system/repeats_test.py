@@ -5,6 +5,7 @@ import json
 import shutil
 import subprocess
 import time
+from urllib.parse import urlencode
 
 import pytest
 
@@ -33,6 +34,8 @@ def test_a_revised_forecast_counts_once_also_in_history(rig):
         same("the series", gateway.sql("SELECT count(DISTINCT tags), sum(value) FROM samples WHERE stream = 'price'"),
              [[1, total]])
         same("the hours", gateway.sql("SELECT sum(euros) FROM price('1h', 'sum')"), [[total]])
+        query = urlencode({"db": "dunlin", "q": f"SELECT sum(*) FROM price WHERE time < {start + 9 * HOUR}s"})
+        same("InfluxQL", gateway.ask(f"/query?{query}")["results"][0]["series"][0]["values"][0][1:], [total])
 
     def compact():
         pack.touch()
@@ -69,8 +72,9 @@ def test_the_sink_for_files_writes_a_repeated_point_once(rig, kind, compression)
     def lines_after(*points):
         """Writes the points, and returns how many lines the files have of them all."""
         marks.append(f"mark-{len(marks)}-")
-        body = "".join(f"{point} {1_700_000_000 + second}\n" for second, point in [*points, (9, f"air,room={marks[-1]} t=0")])
-        gateway.open("/write?db=home&precision=s", body).close()
+        body = "".join(f"{point} {1_700_000_000 + second}\n"
+                       for second, point in [*points, (9, f"air,room={marks[-1]} t=0")])
+        same("the status", gateway.status_of("/write?db=home&precision=s", body), 204)
 
         def written():
             text = "".join(map(text_of, gateway.data.glob("sinks/archive/files/stream_air/*")))
@@ -97,7 +101,8 @@ def test_a_restored_peer_reads_the_rows_of_its_file_once(rig):
     shed.stop()
     file.write_text("time,litres\n")
     with shed.config.open("a") as config:
-        config.write(f'[[input]]\ntype = "csv"\nstream = "water"\nfollow = true\nfile = "{file}"\n')
+        config.write(f'[[input]]\ntype = "csv"\nstream = "water"\nfollow = true\ntime = "time"\nfile = "{file}"\n'
+                     '[[track]]\nname = "samples"\nflush_interval = "100ms"\n')
 
     def run_until(first, last):
         with file.open("a") as rows:
