@@ -34,10 +34,10 @@ struct LineScan {
   }
 };
 
-// `open` has the quotes of a multi-line string that began in an earlier line.
-LineScan scan_line(std::string_view line, std::string_view open) {
+// Takes over a multi-line string that is open after the line `before`.
+LineScan scan_line(std::string_view line, const LineScan& before) {
   constexpr std::string_view kQuotes[] = {R"(""")", "'''", "\"", "'"};
-  LineScan scan{{}, open};
+  LineScan scan{{}, before.open.size() > 1 ? before.open : ""};
   while (!line.empty() && (!scan.open.empty() || line.front() != '#')) {
     std::size_t size = 1;
     if (scan.open.empty()) {
@@ -76,14 +76,14 @@ void correct_capitals(std::string& line, const std::string& bare) {
 }
 
 void correct_lines(std::vector<std::string>& lines) {
-  std::string_view open;
+  LineScan scan;
   bool in_input = false;
   for (std::string& line : lines) {
-    if (open.empty() && is_code_fence(line)) line.clear();
-    if (!scan_line(line, open).is_plain()) line = plain_spaces(std::move(line));
-    if (!scan_line(line, open).is_plain()) line = straight_quotes(std::move(line));
-    LineScan scan = scan_line(line, open);
-    const bool began_in_text = !std::exchange(open, scan.open.size() > 1 ? scan.open : "").empty();
+    const bool began_in_text = scan.open.size() > 1;
+    if (!began_in_text && is_code_fence(line)) line.clear();
+    if (!scan_line(line, scan).is_plain()) line = plain_spaces(std::move(line));
+    if (!scan_line(line, scan).is_plain()) line = straight_quotes(std::move(line));
+    scan = scan_line(line, scan);
     if (began_in_text) continue;
     std::erase_if(scan.bare, [](char c) { return c == ' ' || c == '\t'; });
     if (scan.bare.starts_with('[')) {
