@@ -35,6 +35,9 @@ class WordRewrite {
     std::ranges::stable_sort(sorts, std::greater(),
                              [this](std::size_t at) { return sql_.words[at].depth; });
     for (const std::size_t at : sorts) DUNLIN_TRY(visit_sort(at));
+    for (std::size_t at = 0; at < sql_.words.size() && !wraps_.empty(); ++at) {
+      if (sql_.is(at, "select") && sql_.words[at].depth > 0) keep_names(at);
+    }
     return RewrittenWords{with_wraps(sql_, wraps_), std::move(shown_)};
   }
 
@@ -132,6 +135,21 @@ class WordRewrite {
       if (in_where ? sql_.is_any(at, {"or", "case"}) : at == first) return false;
     }
     return true;
+  }
+
+  // SQLite names a result after its text, and the reader of a subquery may use that name.
+  void keep_names(std::size_t select) {
+    for (const Operands::Item& each : operands_.results_of(select)) {
+      const std::size_t last = operands_.end(each.at);
+      const auto is_inside = [&](const Wrap& wrap) {
+        return wrap.first >= each.at && wrap.last <= last;
+      };
+      if (!each.name.empty() || operands_.goes_on(each.at) ||
+          std::ranges::none_of(wraps_, is_inside))
+        continue;
+      wraps_.push_back(
+          {each.at, last, "", " AS " + double_quoted(text_with_wraps(sql_, {}, each.at, last))});
+    }
   }
 
   // ---- uses ----
@@ -293,7 +311,9 @@ class WordRewrite {
     // Only a lone SELECT can sort by a column that is not among its results.
     const Operand key =
         selects.size() == 1 && !place ? operands_.item(at) : operands_.result(query, index, name);
-    if (name.empty() || !is_shown(key.words)) return "";
+    // A name that Operands cannot find is the text of an expression, which a rewrite may change.
+    if (name.empty() || !is_shown(key.words) || (place && key.words.contains(kAnySource)))
+      return "";
     const std::string table = selects.size() == 1 ? operands_.starred_table(selects[0], name) : "";
     return (table.empty() ? "" : double_quoted(table) + ".") + double_quoted(name);
   }

@@ -109,6 +109,7 @@ TEST_F(WordsAmongNumbersTest, ComparisonsAndAggregatesSkipThem) {
       {"SELECT value_at('pump', 'error', time) AS v FROM pump WHERE v > 5 OR n = 2 ORDER BY n",
        "E4 9 9"},
       {"SELECT error FROM pump('all', 'last')", "3"},
+      {"SELECT error, \"error + 1\" FROM (SELECT error, error + 1 FROM pump WHERE n = 3)", "9,10"},
       // A field of only texts keeps them.
       {"SELECT max(value) FROM samples WHERE value NOTNULL GROUP BY field ORDER BY field",
        "9 heat 6"},
@@ -140,6 +141,8 @@ TEST_F(WordsAmongNumbersTest, TheySortBetweenNullAndTheNumbers) {
       {"SELECT error FROM pump ORDER BY error > 5 DESC, n LIMIT 3", "9 0 3"},
       {"SELECT * FROM (SELECT n, error FROM pump) ORDER BY 2 DESC LIMIT 1", "3,9"},
       {"SELECT a.* FROM (SELECT n, error FROM pump) a, pump b ORDER BY error DESC LIMIT 1", "3,9"},
+      {"SELECT * FROM (SELECT length(date(time)), error FROM pump) ORDER BY 1, 2 DESC LIMIT 1",
+       "10,9"},
       {"SELECT error FROM pump UNION ALL SELECT 5 ORDER BY 1 DESC LIMIT 2", "9 5"},
       {"SELECT error, rank() OVER (ORDER BY error DESC) AS r FROM pump ORDER BY r LIMIT 1", "9,1"},
       {"SELECT iif(time > '2001-01-01', error, 0) AS e FROM pump ORDER BY e DESC LIMIT 1", "9"},
