@@ -162,7 +162,7 @@ class Files final : public Output {
         user_(user),
         folder_((options_.folder.empty() ? user.folder + "/files" : options_.folder) + "/"),
         own_(folder_ + ".dunlin/"),
-        written_(options_.format, options_.compression) {
+        written_(options_.format == "csv", options_.compression) {
     close_sink_files(folder_);
   }
 

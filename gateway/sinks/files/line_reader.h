@@ -29,7 +29,7 @@ class LineReader {
  private:
   struct Column {
     std::uint64_t name;
-    enum class Kind { key, nanos, field } kind;
+    enum class Kind : std::uint8_t { key, nanos, field } kind;
   };
   PointLine take_csv(std::string_view& text) const;
 

@@ -23,8 +23,8 @@ class WrittenPoints {
   // Of the lines that others have written into a file, it reads at most so many bytes at once.
   static constexpr std::size_t kUnknownBytesMax = 64 << 20;
 
-  WrittenPoints(const std::string& format, std::string compression)
-      : is_csv_(format == "csv"), compression_(std::move(compression)) {}
+  WrittenPoints(bool is_csv, std::string compression)
+      : is_csv_(is_csv), compression_(std::move(compression)) {}
 
   // Returns the numbers of those `points` that would change no value. `paths` are the files of one
   // stream and day, the oldest first, and `tags` names the tags of that stream.
