@@ -459,6 +459,10 @@ struct Reader::Impl {
   RowSink* sink = nullptr;   // set during stream_rows()
   ColumnTypes column_types;  // they stay until the next statement
   ShownWords shown_words;
+  // A sort first runs without skip_word(). Its first word ends that attempt.
+  enum class Attempt : std::uint8_t { allowed, running, ruled_out };
+  Attempt without_words = Attempt::ruled_out;
+  bool must_start_over() const { return without_words == Attempt::running && shown_words.any(); }
 
   // The catalog, and the state of log.db that it shows.
   std::unique_ptr<const Catalog> catalog;
@@ -519,7 +523,7 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
     if (is_limited() && !suits_limited_reader(access, action)) return false;
     return note_action(access, action);
   };
-  rules.expired = [this] { return executing && expired(); };
+  rules.expired = [this] { return executing && (must_start_over() || expired()); };
   for (const AggregateType& type : aggregate_types()) {
     if (type.input == AggregateType::Input::numbers) rules.functions.push_back(type.name);
   }
@@ -641,8 +645,15 @@ Result<Table> Reader::Impl::prepare_and_execute(const std::string& sql,
   constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
   // The authorizer sets this flag, too, while the statement compiles.
   access.beyond_tables = hides_tables(sql) || spells_times(parameters);
+  without_words = Attempt::allowed;
   DUNLIN_ASSIGN(Prepared prepared, prepare(sql, parameters));
   Result<Table> table = execute(prepared, parameters, limits, take);
+  const bool starts_over = must_start_over();
+  without_words = Attempt::ruled_out;
+  if (starts_over) {
+    DUNLIN_ASSIGN(prepared, prepare(sql, parameters));
+    table = execute(prepared, parameters, limits, take);
+  }
   if (!table.ok() || access.beyond_tables) return table;
 
   const int bytes = sqlite3_stmt_status(prepared.statement.raw(), SQLITE_STMTSTATUS_MEMUSED, 0);
@@ -1120,6 +1131,10 @@ Result<void> Reader::Impl::add_word_rewrite(const SqlOutline& outline, Operands&
   // Unknown operands may lack their skip_word().
   if (operands.too_deep()) return {Errc::invalid_argument, "the statement is nested too deeply"};
   shown_words.start(std::move(words.shown));
+  if (words.sorts_first && without_words == Attempt::allowed) {
+    without_words = Attempt::running;
+    return {};
+  }
   if (!words.sql.statement.empty()) rewritten.statement = std::move(words.sql.statement);
   for (auto& [name, text] : words.sql.views) rewritten.views[name] = std::move(text);
   return {};
@@ -1186,6 +1201,7 @@ Result<void> Reader::Impl::collect(const Prepared& prepared, const QueryLimits& 
   sqlite3_stmt* const stmt = prepared.statement.raw();
   // SQLite may recompile the statement in its first step, which can add result columns.
   int code = sqlite3_step(stmt);
+  if (must_start_over()) return {};
   describe_columns(prepared, table);
   if (sink != nullptr) {
     DUNLIN_ASSIGN(code, send_rows(stmt, code, table.columns));

@@ -28,6 +28,7 @@ class ShownWords {
   bool show(std::string_view source, std::string_view word);
   // Returns whether a text is such a word. The texts of fields without numbers are not.
   bool is_word(std::string_view text) const;
+  bool any() const { return !hashes_.empty(); }  // whether the statement has got a word
 
  private:
   WordSources sources_;

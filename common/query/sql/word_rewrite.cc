@@ -38,7 +38,7 @@ class WordRewrite {
     for (std::size_t at = 0; at < sql_.words.size() && !wraps_.empty(); ++at) {
       if (sql_.is(at, "select") && sql_.words[at].depth > 0) keep_names(at);
     }
-    return RewrittenWords{with_wraps(sql_, wraps_), std::move(shown_)};
+    return RewrittenWords{with_wraps(sql_, wraps_), std::move(shown_), sorts_first_};
   }
 
  private:
@@ -349,6 +349,8 @@ class WordRewrite {
     for (const std::size_t at : operands_.items(order + 2)) {
       std::string key = sorted_words(query, at);
       if (key.empty()) continue;
+      // No index has the order of a field. The parts of a compound query may be merged lazily.
+      if (query == sql_.statement && at == order + 2 && !is_compound) sorts_first_ = true;
       repeated_bytes_ += key.size();
       if (repeated_bytes_ > kRepeatedBytesMax)
         return {Errc::invalid_argument, "the terms of ORDER BY are too long"};
@@ -371,6 +373,7 @@ class WordRewrite {
   std::vector<Taken> taken_;
   std::vector<Wrap> wraps_;
   std::size_t repeated_bytes_ = 0;
+  bool sorts_first_ = false;
 };
 
 }  // namespace

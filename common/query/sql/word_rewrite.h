@@ -13,6 +13,9 @@ namespace dunlin::query {
 struct RewrittenWords {
   RewrittenSql sql;
   WordSources shown;  // for ShownWords::start()
+  // The statement reads all its rows before it returns one. If it has met no word by then, it gives
+  // the same rows without the changes, which slow a sort down by half.
+  bool sorts_first = false;
 };
 
 // Takes a valid query and the names of its result columns. Returns `invalid_argument` if its sort

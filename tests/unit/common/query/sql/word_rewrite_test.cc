@@ -137,6 +137,7 @@ TEST_F(WordsAmongNumbersTest, TheySortBetweenNullAndTheNumbers) {
   expect_answers({
       {"SELECT error FROM pump ORDER BY error DESC", "9 3 0 E4 E1 -"},
       {"SELECT error FROM pump ORDER BY error NULLS LAST LIMIT 1", "0"},
+      {"SELECT error FROM pump WHERE n IN (1, 3, 4) ORDER BY error DESC", "9 0 -"},
       {"SELECT error AS n FROM pump ORDER BY n DESC LIMIT 1", "9"},
       {"SELECT error FROM pump ORDER BY error > 5 DESC, n LIMIT 3", "9 0 3"},
       {"SELECT * FROM (SELECT n, error FROM pump) ORDER BY 2 DESC LIMIT 1", "3,9"},
