@@ -27,6 +27,8 @@ def test_the_owner_marks_an_exchange_and_takes_it_back(rig):
     write("meter,place=barn", [100, 101, 102, 103, 104, 105, 125, 126])
     write("meter,place=shed", [9000, 9001, 9002, 9003, 19003, 19004, 19005], 30)
     used("meter", [56, 26, 5])
+    gate.dunlin("formula", "add", "doubled", "meter.kwh * 2")
+    same("computed", gate.sql("SELECT value FROM doubled('all', 'increase') ORDER BY place"), [[112], [52], [10]])
     command = ("reading", "exchange", "meter", "kwh", "--to", start + DAY)
     shown = json.loads(gate.dunlin(*command, "--dry-run", "--json"))
     same("step", (shown["old_value"], shown["new_value"], shown["after"]), (805, 855, start + 6 * HOUR))

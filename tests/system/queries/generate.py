@@ -220,8 +220,8 @@ class Generator:
                     low, high, covered = value, value, False
                 if states_expired and (low is not None or (fill and not covered)):
                     self.expired_row(every and edge[0], label, low, high)
-        if auto or is_counter:  # an export also has the counter
-            self.lines.append("  warning? dunlin reading exchange")
+        if auto or is_counter:  # an export also has the other fields
+            self.lines += [f"  warning? {text}" for text in ("reading exchange", "long pause", "below zero")]
 
     def ask_values(self, field):
         groups, start = self.groups(field), self.some_time()

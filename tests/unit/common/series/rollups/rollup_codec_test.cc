@@ -153,7 +153,9 @@ TEST(RollupCodec, JoinedPiecesEqualTheWhole) {
 }
 
 TEST(RollupCodec, TheReaderJoinsHoursWithTheResetsBetweenThem) {
-  const auto counter = [](std::int64_t i) { return Datum::of_integer(i < 120 ? 5000 + i : i); };
+  const auto counter = [](std::int64_t i) {
+    return Datum::of_integer(i < 120 ? 5000 + i : i - 120);
+  };
   const JoinUntil until = [](UtcMicros) { return 3 * kHourMicros - 1; };
   const std::vector<Rollup> found =
       stored_rollups(gateway::roll_up_values(each_minute(240, counter)), {Detail::order, &until});
