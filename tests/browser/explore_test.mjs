@@ -225,6 +225,22 @@ scenario('the node names the aggregates, and a stray 0 gets a note', async (flee
   }
 }, ALONE);
 
+scenario('the owner marks the exchange of a meter in its chart', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await gateway.write(times(12, (n) => `gas,at=hall m3=${800 + n + (n > 5 ? 50 : 0)} ${START + n * HOUR}`));
+  const used = async () => (await gateway.sql("SELECT m3 FROM gas('all', 'increase')"))[0][0];
+  const page = await browser.open(
+    `${gateway.url}#/explore?stream=gas&field=m3&aggregate=increase&span=${DAY}&end=${START + DAY}`);
+  await click(page, 'Mark the exchange of a meter');
+  await shows(page, 'dialog', /went from 805 to 856/);
+  await click(page, 'Mark the exchange');
+  await shows(page, '#notice', /is marked/);
+  assert.equal(await used(), 10);
+  await click(page, 'Undo');
+  await shows(page, '#notice', /is undone/);
+  assert.equal(await used(), 61);
+}, ALONE);
+
 scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const warmth = (n) => (n === 300 ? 85 : n === 450 ? -60 : 20);
