@@ -317,14 +317,16 @@ void AggregateScan::open_ordered() {
       .early = std::bind_front(&AggregateScan::add_ordered, this),
       .accepts = [this](const Rollup& each) { return WindowState::accepts(shared_, each); },
       .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros || !request_.edges.empty(),
+      .holds = layout_.holds(),
       .counts_words = shared_.by_default && !layout_.ends,
+      .fields_apart = true,
       .expired = true,
       .resolution = request_.bucket > 0 ? request_.bucket : kHourMicros,
       .states = picks_values(request_),
       .before = {carries ? 1U : 0U, shared_.hold},
       .after = {linear ? 1U : 0U, shared_.hold},
       .silent_series = carries};
-  if (!layout_.holds()) {
+  if (!layout_.holds() || !layout_.needs(Input::counter)) {
     hints.join = [this](UtcMicros time) {
       if (!shared_.range.contains(time)) return time;
       return std::min(layout_.bucket_at(time).last, shared_.range.last);

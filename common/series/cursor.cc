@@ -40,6 +40,7 @@ SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints)
           .empty_readings = hints.empty_readings,
           .plain_rows = hints.plain_rows,
           .join = hints.join,
+          .holds = hints.holds,
           .counts_words = hints.counts_words,
           .with_values = hints.with_values};
 }
@@ -251,6 +252,7 @@ Result<void> SeriesCursor::start_by_series() {
   const std::size_t bytes = set_.context().catalog->has_history() ? 8 << 20 : 512 << 10;
   merger_.emplace(set_, range,
                   Merger::Options{.by_series = true,
+                                  .fields_apart = hints_.fields_apart,
                                   .accepts = hints_.hourly ? hints_.accepts : AcceptRollup(),
                                   .bytes_max = hints_.bytes_max > 0 ? hints_.bytes_max : bytes});
   before_.emplace(set_, TimeSpan{reach.first, range.first - 1}, true, hints_.before.count,
@@ -278,7 +280,8 @@ Result<void> SeriesCursor::list_page() {
   if (merger_->is_first_window()) DUNLIN_TRY(before_->search_chunks(page));
   if (merger_->is_last_window()) DUNLIN_TRY(after_->search_chunks(page));
   page_bytes_ =
-      page.size() * set_.width() * (hints_.before.count + hints_.after.count) * sizeof(NearValue);
+      page.size() * set_.width() * (hints_.before.count + hints_.after.count) * sizeof(NearValue) +
+      2 * set_.kept_bytes();
   page_chunks_.assign(page.size(), {});
   SeriesChunks queue(set_, page, {.times = merger_->window(), .rollups = true});
   while (true) {
@@ -307,11 +310,13 @@ Result<bool> SeriesCursor::next_by_series() {
     stage_ = Stage::done;
   } else {
     before_->forget(current);
+    set_.release_decoded(current);
     if (merger_->is_last_window()) after_->forget(current);
     stage_ = Stage::before;
     at_ += 1;
   }
-  std::ranges::stable_sort(batch_.rollups, {}, &Rollup::order);
+  if (!std::ranges::is_sorted(batch_.rollups, {}, &Rollup::order))
+    std::ranges::stable_sort(batch_.rollups, {}, &Rollup::order);
   return true;
 }
 

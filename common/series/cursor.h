@@ -41,9 +41,13 @@ class SeriesCursor {
     // If set, rollups stand in for readings where it agrees, or where the node lacks the readings.
     // In the order `any`, that includes the summaries of withheld readings.
     AcceptRollup accepts = {};
-    bool hourly = true;   // false spares the rollups of chunks, which cover an hour of UTC
-    JoinUntil join = {};  // set it in the order `by_series` if ends and resets are all that counts
-    bool counts_words = false;  // in that order, rollups of words need only times and a count
+    bool hourly = true;  // false spares the rollups of chunks, which cover an hour of UTC
+
+    // These members serve the order `by_series`.
+    JoinUntil join = {};        // set it if ends and resets are all that counts
+    bool holds = false;         // joined rollups keep all members but their resets instead
+    bool counts_words = false;  // rollups of words need only their times and their count
+    bool fields_apart = false;  // a batch without readings needs an order only within each field
 
     // Also deliver the rollups of deleted readings, whether or not `accepts` agrees. These are the
     // hours that count in the range (expired_time.h), so some may end after it. They may overlap

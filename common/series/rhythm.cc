@@ -18,11 +18,17 @@ void Rhythm::insert(UtcMicros time) {
 void Rhythm::add(const Rollup& rollup) {
   const std::int64_t span = rollup.times.last - rollup.times.first;
   if (rollup.pause <= kSlotMicros) {
-    const std::int64_t slots =
-        std::min<std::int64_t>(span / kSlotMicros, static_cast<std::int64_t>(starts_.size()));
-    add(rollup.times.first);
-    for (std::int64_t i = slots; i >= 0; --i) add(rollup.times.last - i * kSlotMicros);
-    return;
+    if (!may_change(rollup.times.last)) return;
+    add(rollup.times.last);
+    if (span / kSlotMicros >= std::ssize(starts_) && rollup.times.last >= starts_[0]) {
+      for (size_ = 1; size_ < starts_.size(); ++size_)
+        starts_[size_] = starts_[size_ - 1] - kSlotMicros;
+      return;
+    }
+    for (UtcMicros at = rollup.times.last; at > rollup.times.first && may_change(at);
+         at -= kSlotMicros)
+      add(at);
+    return add(rollup.times.first);
   }
   // Values with about equal pauses count as evenly spaced. Of others, only the ends are known.
   std::int64_t pauses =

@@ -4,6 +4,7 @@
 
 #include "common/core/codec/int_column.h"
 #include "common/core/codec/wrapping.h"
+#include "common/series/rhythm.h"
 #include "common/series/rollups/counter.h"
 #include "common/series/rollups/rolled_points.h"
 #include "common/storage/row_values.h"
@@ -204,7 +205,7 @@ class RollupReader {
     if (stored_ > Detail::moments) return invalid();
     if (stored_ < wanted.detail) return false;
     ordered_ = stored_ >= Detail::order && !words_;
-    const bool joins = ordered_ && wanted.join != nullptr;
+    const bool joins = ordered_ && wanted.join != nullptr && !wanted.held;
     const bool moments = ordered_ && wanted.detail == Detail::moments;
     singles_ = directed_ = 0;
     DUNLIN_TRY(read_times());
@@ -227,9 +228,11 @@ class RollupReader {
         if (moments) rollup.direction = unit_vector(rollup.first.number());
       } else if (joins) {
         run = join(run, static_cast<std::size_t>(place), (*wanted.join)(from_[run]), rollup);
+      } else if (ordered_ && wanted.join != nullptr) {
+        run = join_held(run, static_cast<std::size_t>(place), (*wanted.join)(from_[run]), rollup);
       } else {
         if (texts) fill_texts(run, rollup);
-        fill(run++, moments, rollup);
+        fill(run++, wanted.detail, rollup);
       }
     }
     return true;
@@ -370,28 +373,55 @@ class RollupReader {
     return at;
   }
 
-  void fill(std::size_t i, bool moments, Rollup& out) {
-    Totals& totals = out.totals;
-    out.times = {from_[i], to_[i]};
-    totals.count = to_unsigned(count_[i]);
+  // Does the same for values that hold.
+  std::size_t join_held(std::size_t begin, std::size_t end, UtcMicros until, Rollup& out) {
+    fill(begin, Detail::order, out);
+    const double first = out.first.number();
+    std::size_t at = begin + 1;
+    for (; at < end && to_[at] <= until; ++at) {
+      const std::int64_t pause = from_[at] - to_[at - 1];
+      if (pause < 0 || pause > Rhythm::kSlotMicros) break;
+      add_totals(at, out.totals);
+      out.pause = std::max({out.pause, pause, pause_[at]});
+      out.area +=
+          (loaded_number(last_[at - 1], of_ends_) - first) * static_cast<double>(pause) +
+          (loaded_number(first_[at], of_ends_) - first) * static_cast<double>(to_[at] - from_[at]) +
+          area_[at];
+    }
+    out.times.last = to_[at - 1];
+    out.last = datum(last_[at - 1]);
+    out.resets = -1;
+    out.steady = out.totals.min == out.totals.max;
+    return at;
+  }
+
+  void add_totals(std::size_t i, Totals& totals) const {
+    const std::uint64_t count = to_unsigned(count_[i]);
+    totals.count += count;
     if (words_) return;
     const bool near = ordered_ && of_totals_ == of_ends_;
     const std::int64_t min = wrapping_add(min_[i], near ? std::min(first_[i], last_[i]) : 0);
     const std::int64_t max = wrapping_add(max_[i], near ? std::max(first_[i], last_[i]) : 0);
-    totals.numbers = totals.count;
-    totals.min = loaded_number(min, of_totals_);
-    totals.max = loaded_number(max, of_totals_);
+    totals.numbers += count;
+    totals.min = std::min(totals.min, loaded_number(min, of_totals_));
+    totals.max = std::max(totals.max, loaded_number(max, of_totals_));
     if (of_totals_ == kNoDecimals) {
       totals.sum.add(std::bit_cast<double>(sum_[i]));
     } else {
-      totals.sum.add(wrapping_add(sum_[i], to_signed(totals.count * to_unsigned(min))), of_totals_);
+      totals.sum.add(wrapping_add(sum_[i], to_signed(count * to_unsigned(min))), of_totals_);
     }
-    if (!ordered_) return;
+  }
+
+  void fill(std::size_t i, Detail detail, Rollup& out) {
+    const Totals& totals = out.totals;
+    out.times = {from_[i], to_[i]};
+    add_totals(i, out.totals);
+    if (!ordered_ || detail == Detail::totals) return;
     join(i, i + 1, 0, out);
     out.pause = pause_[i];
     out.area = area_[i];
-    out.steady = min == max;
-    if (!moments) return;
+    out.steady = totals.min == totals.max;
+    if (detail != Detail::moments) return;
     const auto count = static_cast<double>(totals.count);
     out.squares = squares_[i] / count;
     if (has_direction_[i] != 1) return;

@@ -27,6 +27,8 @@ struct WantedRollups {
   Detail detail = Detail::moments;
   // Needs Detail::order. The rollups then have only their times, their ends and `resets`.
   const JoinUntil* join = nullptr;
+  // Makes them have all members but `resets` instead. No join then has a pause above a slot.
+  bool held = false;
 };
 // Appends a filled copy of `blank` for each rollup of a field: first those of numbers, then those
 // of words. Returns false if the bytes have less detail than is wanted.

@@ -257,7 +257,11 @@ Result<bool> Merger::next(Batch& out) {
   std::erase_if(out.rollups, [&](const Rollup& rollup) {
     return !keys.contains(std::clamp(key_of(rollup.time()), all_keys_.first, all_keys_.last));
   });
-  if (!std::ranges::is_sorted(out.rollups, {}, &Rollup::order))
+  const auto is_behind = [this, &out](const Rollup& a, const Rollup& b) {
+    const bool apart = options_.fields_apart && out.size() == 0 && !a.expired && !b.expired;
+    return apart && a.field != b.field ? b.field < a.field : b.order() < a.order();
+  };
+  if (std::ranges::adjacent_find(out.rollups, is_behind) != out.rollups.end())
     std::ranges::stable_sort(out.rollups, {}, &Rollup::order);
   rest_ = keys.last < rest_.last ? TimeSpan{keys.last + 1, rest_.last} : TimeSpan();
   batch_bytes_ = std::min(2 * batch_bytes_, options_.bytes_max);

@@ -25,6 +25,7 @@ class Merger {
     // Merge one series at a time, and keep a window of time of all series' heads. Else merge one
     // group at a time, and keep the heads of the next groups.
     bool by_series = false;
+    bool fields_apart = false;  // see SeriesCursor::Hints
     AcceptRollup accepts = {};  // needs `by_series`
     std::size_t bytes_max = 0;  // for readings of chunks; those of the head get twice as much
   };

@@ -145,6 +145,24 @@ Result<void> NearestValues::offer_batch(std::int64_t chunk) {
   return {};
 }
 
+// A chunk at the edge of a range serves both its neighbours and the range, so it stays decoded. Its
+// nearest hour mostly has all that the search needs.
+Result<void> NearestValues::offer_readings(const SeriesChunk& source) {
+  TimeSpan rest = times_.intersection(source.times());
+  if (!set_.seeks_latest() && !times_.contains(source.times())) {
+    DUNLIN_TRY(set_.keep_decoded(source));
+    const TimeSpan near =
+        rest.intersection(newest_ ? TimeSpan{rest.last - kHourMicros, rest.last}
+                                  : TimeSpan{rest.first, rest.first + kHourMicros});
+    DUNLIN_TRY(set_.read_chunk(source, near, batch_));
+    DUNLIN_TRY(offer_batch(source.chunk.info.id));
+    rest = newest_ ? TimeSpan{rest.first, near.first - 1} : TimeSpan{near.last + 1, rest.last};
+    if (rest.empty() || !may_improve(*source.series, rest, source.chunk.shape)) return {};
+  }
+  DUNLIN_TRY(set_.read_chunk(source, rest, batch_));
+  return offer_batch(source.chunk.info.id);
+}
+
 // Offers the ends of the rollups of a chunk whose readings are deleted.
 Result<void> NearestValues::offer_rollups(const SeriesChunk& source) {
   DUNLIN_TRY(set_.read_rollups(source, true, batch_.rollups));
@@ -241,8 +259,7 @@ Result<void> NearestValues::search_chunks(std::span<Series* const> series) {
         DUNLIN_TRY(offer_rollups(source));
         continue;
       }
-      DUNLIN_TRY(set_.read_chunk(source, times_, batch_));
-      DUNLIN_TRY(offer_batch(source.chunk.info.id));
+      DUNLIN_TRY(offer_readings(source));
     }
   }
   for (const Series* const each : series) note_gaps(*each);

@@ -56,6 +56,7 @@ class NearestValues {
   Rhythm* rhythm_of(const Series& series, std::size_t field);
   void note_gaps(const Series& series);
   Result<void> offer_batch(std::int64_t chunk);
+  Result<void> offer_readings(const SeriesChunk& source);
   Result<void> offer_rollups(const SeriesChunk& source);
 
   SeriesSet& set_;

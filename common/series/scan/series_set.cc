@@ -424,10 +424,15 @@ void SeriesSet::append(Series& series, const Run& run, bool provenance, Batch& o
                    columns.times.data() + run.end);
   for (std::size_t i = known; *run.part.started != 0 && i < out.size(); ++i)
     out.times[i] += *run.part.started;
-  for (std::size_t row = run.begin; provenance && row < run.end; ++row) {
-    const auto nanos =
-        static_cast<std::uint16_t>(std::clamp<std::int64_t>(columns.nanos(row), 0, 999));
-    out.from.push_back({&run.log, run.part.seq_at(row), series.id, nanos});
+  if (provenance) {
+    out.from.insert(out.from.end(), run.end - run.begin, {&run.log, run.part.seq, series.id});
+    Provenance* const from = out.from.data() + out.from.size() - (run.end - run.begin);
+    for (std::size_t row = run.begin; !columns.entries.empty() && row < run.end; ++row)
+      from[row - run.begin].seq = run.part.seq_at(row);
+    for (std::size_t row = run.begin; columns.shape->nanos_field >= 0 && row < run.end; ++row) {
+      from[row - run.begin].nanos =
+          static_cast<std::uint16_t>(std::clamp<std::int64_t>(columns.nanos(row), 0, 999));
+    }
   }
   for (std::size_t i = 0; i < field_places_.size(); ++i) {
     const std::size_t field = field_places_[i];
@@ -455,14 +460,45 @@ void SeriesSet::append(Series& series, const Run& run, bool provenance, Batch& o
 
 Result<void> SeriesSet::read_chunk(const SeriesChunk& source, TimeSpan times, Batch& out) {
   DUNLIN_TRY(context_.check_time());
-  DUNLIN_TRY(index().decode(source.chunk, of_chunks_, rows_));
-  for (const SegmentRows::Part& part : rows_.parts()) {
+  const auto kept = kept_.find({source.series, source.chunk.info.id});
+  if (kept == kept_.end()) DUNLIN_TRY(index().decode(source.chunk, of_chunks_, rows_));
+  for (const SegmentRows::Part& part : (kept == kept_.end() ? rows_ : *kept->second).parts()) {
     if (!part.started) continue;
     use_schema(*part.columns->shape);
-    add(*source.series, {*source.chunk.log, part, part.begin, part.end, source.times()}, times,
-        options_.provenance, out);
+    Run run{*source.chunk.log, part, part.begin, part.end, source.times()};
+    // The readings come by time, so those within `times` follow each other.
+    if (*part.started == 0 && !times.contains(run.times)) {
+      const UtcMicros* const all = part.columns->times.data();
+      run.begin = static_cast<std::size_t>(
+          std::lower_bound(all + run.begin, all + run.end, times.first) - all);
+      run.end = static_cast<std::size_t>(
+          std::upper_bound(all + run.begin, all + run.end, times.last) - all);
+      if (run.begin == run.end) continue;
+      run.times = {all[run.begin], all[run.end - 1]};
+    }
+    add(*source.series, run, times, options_.provenance, out);
   }
   return {};
+}
+
+Result<void> SeriesSet::keep_decoded(const SeriesChunk& source) {
+  constexpr std::size_t kKeptBytesMax = 4 << 20;
+  const std::pair key(static_cast<const Series*>(source.series), source.chunk.info.id);
+  if (kept_bytes_ > kKeptBytesMax || kept_.contains(key)) return {};
+  if (spare_.empty()) spare_.push_back(std::make_unique<SegmentRows>());
+  DUNLIN_TRY(index().decode(source.chunk, of_chunks_, *spare_.back()));
+  kept_bytes_ += spare_.back()->bytes();
+  kept_[key] = std::move(spare_.back());
+  spare_.pop_back();
+  return {};
+}
+
+void SeriesSet::release_decoded(const Series& series) {
+  auto each = kept_.lower_bound({&series, INT64_MIN});
+  for (; each != kept_.end() && each->first.first == &series; each = kept_.erase(each)) {
+    kept_bytes_ -= each->second->bytes();
+    spare_.push_back(std::move(each->second));
+  }
 }
 
 // ---- rollups ----
@@ -510,6 +546,7 @@ Result<bool> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, s
                                            : Detail::order};
   // Other values of the series may lie between the rollups of deleted readings.
   if (wanted.detail == Detail::order && options_.join) wanted.join = &options_.join;
+  wanted.held = options_.holds;
   DUNLIN_ASSIGN(const bool enough, read_field(hours, field, wanted, blank, out));
   const auto ends_with_words = [&] {
     return out.size() > known && out.back().totals.count > out.back().totals.numbers;

@@ -81,6 +81,7 @@ class SeriesSet {
     bool empty_readings = false;  // keep readings without a value in spite of `provenance`
     bool plain_rows = false;      // see SeriesCursor::Hints
     JoinUntil join = {};          // the same
+    bool holds = false;           // the same
     bool counts_words = false;    // the same
     std::function<Result<void>(const SeriesName&)> with_values = {};  // the same
   };
@@ -145,6 +146,10 @@ class SeriesSet {
 
   // Appends the readings of a chunk that lie within `times`.
   Result<void> read_chunk(const SeriesChunk& source, TimeSpan times, Batch& out);
+  // Decodes a chunk once for several calls of read_chunk(), if there is room.
+  Result<void> keep_decoded(const SeriesChunk& source);
+  std::size_t kept_bytes() const { return kept_bytes_; }
+  void release_decoded(const Series& series);
   // Appends the rollups of a chunk, field by field: the members for the order of time if `ordered`,
   // and else the totals. Returns false, and appends nothing, if only its readings can tell.
   Result<bool> read_rollups(const SeriesChunk& source, bool ordered, std::vector<Rollup>& out);
@@ -190,6 +195,9 @@ class SeriesSet {
   bool scan_used_ = false, read_together_ = false, closed_ = false, stopped_ = false;
   WantedFields of_chunks_;  // what to decode of an indexed chunk, whose tags are known
   SegmentRows rows_;
+  std::map<std::pair<const Series*, std::int64_t>, std::unique_ptr<SegmentRows>> kept_;  // by chunk
+  std::vector<std::unique_ptr<SegmentRows>> spare_;  // their buffers serve again
+  std::size_t kept_bytes_ = 0;
   TimeSpan head_times_;
   // The schema in hand: its tags, and its field for each chosen one, which is large for none.
   const Catalog::Shape* shape_ = nullptr;
