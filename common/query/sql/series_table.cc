@@ -73,6 +73,31 @@ struct SeriesLine {
   }
 };
 
+// Sorts lines by time, node and tags. Those of one series follow each other, and have the same
+// `tags`.
+std::vector<SeriesLine> sorted_lines(std::vector<SeriesLine> lines) {
+  std::vector<std::span<SeriesLine>> groups;
+  for (auto begin = lines.begin(), end = begin; begin != lines.end(); begin = end) {
+    while (end != lines.end() && end->tags == begin->tags) ++end;
+    groups.emplace_back(begin, end);
+  }
+  if (groups.size() < 2) return lines;
+  std::ranges::stable_sort(groups, {}, [](std::span<SeriesLine> each) {
+    return std::pair(each[0].log == nullptr ? "" : std::string_view(each[0].log->node),
+                     std::string_view(*each[0].tags));
+  });
+  std::vector<std::pair<std::int64_t, SeriesLine*>> order;
+  order.reserve(lines.size());
+  for (const std::span<SeriesLine> group : groups) {
+    for (SeriesLine& line : group) order.emplace_back(line.time, &line);
+  }
+  std::ranges::stable_sort(order, {}, [](const auto& each) { return each.first; });
+  std::vector<SeriesLine> sorted;
+  sorted.reserve(lines.size());
+  for (const auto& [time, line] : order) sorted.push_back(std::move(*line));
+  return sorted;
+}
+
 Result<std::vector<SeriesLine>> series_lines(Snapshot& context, SeriesRequest request,
                                              std::size_t lines_max, std::uint64_t computed = 0) {
   DUNLIN_ASSIGN(const ChosenFields fields, choose_fields(context, request.stream, request.fields));
@@ -86,8 +111,10 @@ Result<std::vector<SeriesLine>> series_lines(Snapshot& context, SeriesRequest re
     for (const auto& [start, cell] : group->buckets) {
       for (std::size_t i = 0; i < fields.columns.size(); ++i) {
         if (!group->cells[cell + i].has_row) continue;
-        std::vector<Value> values(request.aggregates.size());
-        for (std::size_t n = 0; n < values.size(); ++n) values[n] = scan.value(n, cell + i);
+        std::vector<Value> values;
+        values.reserve(request.aggregates.size() + 1);
+        for (std::size_t n = 0; n < request.aggregates.size(); ++n)
+          values.push_back(scan.value(n, cell + i));
         if (computed == 0 && request.has_auto())
           values.emplace_back(scan.chosen(cell + i).type->name);
         lines.push_back({request.bucket > 0 ? start : group->first_time, group->log, tags,
@@ -99,11 +126,7 @@ Result<std::vector<SeriesLine>> series_lines(Snapshot& context, SeriesRequest re
       return {Errc::too_large, "the result has more than " + many + " lines; use a longer bucket"};
     }
   }
-  std::ranges::stable_sort(lines, {}, [](const SeriesLine& line) {
-    return std::tuple(line.time, line.log == nullptr ? "" : std::string_view(line.log->node),
-                      std::string_view(*line.tags));
-  });
-  return lines;
+  return sorted_lines(std::move(lines));
 }
 
 // ---- The function ----
@@ -208,18 +231,19 @@ struct SeriesFunction {
 }  // namespace
 
 Result<Table> series_table(Snapshot& context, const SeriesRequest& request, std::size_t rows_max) {
-  DUNLIN_ASSIGN(const std::vector<SeriesLine> lines,
+  DUNLIN_ASSIGN(std::vector<SeriesLine> lines,
                 series_lines(context, request, std::min(rows_max, kSeriesLinesMax)));
   Table table{{"time", "node", "device", "field", "tags"}, {}};
   for (const Aggregate& aggregate : request.aggregates)
     table.columns.push_back(aggregate.type->name);
   if (request.has_auto()) table.columns.emplace_back("aggregate");
-  for (const SeriesLine& line : lines) {
+  table.rows.reserve(lines.size());
+  for (SeriesLine& line : lines) {
     std::vector<Value>& row = table.rows.emplace_back();
     row.reserve(table.columns.size());
     for (const int column : {kBucketTime, kSeriesNode, kSeriesName, kSeriesField, kSeriesTags})
       row.push_back(line.column(column));
-    row.insert(row.end(), line.values.begin(), line.values.end());
+    std::ranges::move(line.values, std::back_inserter(row));
   }
   return table;
 }
