@@ -1,6 +1,7 @@
 #include "common/formats/number_spelling.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <utility>
 
 #include "common/formats/number.h"
@@ -48,7 +49,7 @@ bool has_thousands(std::string_view text, char separator) {
   return true;
 }
 
-enum class Simple { no, integer, fraction, like_thousands };
+enum class Simple : std::uint8_t { no, integer, fraction, like_thousands };
 
 // Recognises the usual numbers, such as -21.5, without copying them.
 Simple simple_kind_of(std::string_view text) {
