@@ -33,10 +33,9 @@ class OwnTimes : public ::testing::Test {
 
   // Returns the reading of a message that arrives at 1700000000, 2023-11-14T22:13:20Z, with its
   // time in seconds.
-  static std::string stored(const std::string& message, const std::string& keys = "",
-                            const std::string& input = kHttp) {
+  static std::string stored(const std::string& message, const char* keys = "") {
     Sink sink;
-    const test::MadeInput made = test::make_input(input + keys);
+    const test::MadeInput made = test::make_input(std::string(kHttp) + keys);
     EXPECT_EQ(made.errors, std::vector<std::string>());
     EXPECT_TRUE(made.input->take_sample({message, ""}, sink).ok());
     std::string line = sink.lines().at(0);

@@ -10,10 +10,10 @@ namespace {
 class FileSourcesTest : public ::testing::Test {
  protected:
   // Writes a file with a row for each hour, restarts the input, and returns the file's tag.
-  std::string add(const std::string& name, int first_hour, int last_hour, int value,
+  std::string add(const std::string& name, std::pair<int, int> hours, int value,
                   const std::string& field = "t") {
     std::string text = "time," + field + "\n";
-    for (int hour = first_hour; hour <= last_hour; ++hour)
+    for (int hour = hours.first; hour <= hours.second; ++hour)
       text += std::to_string(1'700'000'000 + hour * 3600) + "," + std::to_string(value) + "\n";
     paths_.push_back(dir_.write(name, text));
     Result<config::Document> keys = config::Document::parse("", "test.toml", {});
@@ -29,30 +29,30 @@ class FileSourcesTest : public ::testing::Test {
 };
 
 TEST_F(FileSourcesTest, TwoLoggersStayApartOnLaterDays) {
-  EXPECT_EQ(add("freezer-2026-06-01.csv", 0, 23, -18), "");
-  EXPECT_EQ(add("kitchen-2026-06-01.csv", 0, 23, 22), "kitchen");
-  EXPECT_EQ(add("kitchen-2026-06-02.csv", 24, 24, 22), "kitchen");
-  EXPECT_EQ(add("freezer-2026-06-02.csv", 24, 24, -18), "");
-  EXPECT_EQ(add("cellar-2026-06-03.csv", 48, 48, 12), "cellar");
+  EXPECT_EQ(add("freezer-2026-06-01.csv", {0, 23}, -18), "");
+  EXPECT_EQ(add("kitchen-2026-06-01.csv", {0, 23}, 22), "kitchen");
+  EXPECT_EQ(add("kitchen-2026-06-02.csv", {24, 24}, 22), "kitchen");
+  EXPECT_EQ(add("freezer-2026-06-02.csv", {24, 24}, -18), "");
+  EXPECT_EQ(add("cellar-2026-06-03.csv", {48, 48}, 12), "cellar");
 }
 
 TEST_F(FileSourcesTest, NumberedFilesFollowTheirOwnLogger) {
-  EXPECT_EQ(add("room1-001.csv", 0, 9, 20), "");
-  EXPECT_EQ(add("room2-001.csv", 0, 9, 22), "room2-001");
-  EXPECT_EQ(add("room2-002.csv", 10, 19, 22), "room2-001");
-  EXPECT_EQ(add("room1-002.csv", 10, 19, 20), "");
+  EXPECT_EQ(add("room1-001.csv", {0, 9}, 20), "");
+  EXPECT_EQ(add("room2-001.csv", {0, 9}, 22), "room2-001");
+  EXPECT_EQ(add("room2-002.csv", {10, 19}, 22), "room2-001");
+  EXPECT_EQ(add("room1-002.csv", {10, 19}, 20), "");
 }
 
 TEST_F(FileSourcesTest, OneLoggerMayNameItsFilesAsItLikes) {
-  EXPECT_EQ(add("january.csv", 0, 9, 1), "");
-  EXPECT_EQ(add("february.csv", 9, 19, 2), "");
-  EXPECT_EQ(add("export.csv", 15, 29, 2), "");  // repeats rows
-  EXPECT_EQ(add("humidity.csv", 0, 29, 50, "h"), "");
+  EXPECT_EQ(add("january.csv", {0, 9}, 1), "");
+  EXPECT_EQ(add("february.csv", {9, 19}, 2), "");
+  EXPECT_EQ(add("export.csv", {15, 29}, 2), "");  // repeats rows
+  EXPECT_EQ(add("humidity.csv", {0, 29}, 50, "h"), "");
 }
 
 TEST_F(FileSourcesTest, DatedFilesMayReviseEachOther) {
-  EXPECT_EQ(add("prices_20260601.csv", 0, 47, 30), "");
-  EXPECT_EQ(add("prices_20260602.csv", 24, 71, 31), "");
+  EXPECT_EQ(add("prices_20260601.csv", {0, 47}, 30), "");
+  EXPECT_EQ(add("prices_20260602.csv", {24, 71}, 31), "");
 }
 
 }  // namespace

@@ -26,7 +26,8 @@ class SendersTest : public ::testing::Test {
     if (!id.empty()) reading.add_tag("id", id);
     reading.add_real(field, value);
     const auto add = [&] { return streams_.add(reading, {now, false}, sink_); };
-    EXPECT_TRUE(senders_->separate(streams_, from, now, add).ok() && streams_.flush(sink_).ok());
+    EXPECT_TRUE(senders_.value().separate(streams_, from, now, add).ok() &&
+                streams_.flush(sink_).ok());
     const test::FakeSink::Batch batch = sink_.batches().back();
     return tags_text(tags_of(batch.schema.fields, batch.rows, 0));
   }

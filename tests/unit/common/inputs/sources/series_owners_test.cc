@@ -26,7 +26,7 @@ class SeriesOwnersTest : public ::testing::Test {
   }
 
   // Stores one reading of an input, and returns its tags.
-  std::string store(std::size_t input, const std::string& field = "power",
+  std::string store(std::size_t input, const char* field = "power",
                     const std::string& sensor = "") {
     const StreamSchema schema{inputs_.at(input).stream,
                               {{"sensor", FieldType::tag}, {field, FieldType::float64}}};
