@@ -31,7 +31,7 @@ class CounterCourse {
 
   // Returns the amount of a step that begins or ends a dropout, and nothing for any other step.
   std::optional<double> amount_in_dropout(const CounterStep& step) const;
-  enum class Jump { consumption, doubtful, exchange };
+  enum class Jump : std::uint8_t { consumption, doubtful, exchange };
   // Judges a step for which is_lone_jump() holds.
   Jump judge(const CounterStep& step) const;
   // Returns the step with the largest amount. A rollup of several values counts as one step.

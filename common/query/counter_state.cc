@@ -102,7 +102,7 @@ void CounterState::add_sequence(const Rollup& rollup, UtcMicros at, bool whole) 
       amount = times.contains(mark.times) ? amount - *mark.jump : 0;
   }
   add_rise(at, {amount, micros, rollup.first.decimals});
-  if (rollup.pause > 0) steps_.add(micros / static_cast<double>(rollup.pause), amount, micros);
+  if (rollup.pause > 0) steps_.add({micros / static_cast<double>(rollup.pause), amount, micros});
 }
 
 // Adds values that lie among those of a rollup, so that their order is lost. The increase does not
@@ -114,34 +114,35 @@ void CounterState::add_overlapping(UtcMicros begin, const Moment& end, const Dat
                         std::max({steady_->second, first.number(), last.number()}));
   }
   if (!steady || (steady_ && is_reset(steady_->second, steady_->first))) steady_.reset();
-  if (!steady_)
+  if (!steady_ && last_)
     cells_.mark_unknown({begin, std::max(end.time, last_->time)}, bit_of(Input::counter));
   if (is_behind(end)) return;
   last_ = end;
   accept_pending();
   const CounterValue next{end.time, steady ? last.as_number() : std::nullopt, last.decimals};
-  if (steady_ && cells_.shared.range.contains(cells_.place(end.time))) {
-    add_rise(cells_.place(end.time),
-             {*next.number - *accepted_->number, static_cast<double>(end.time - accepted_->time),
-              next.decimals});
+  const CounterValue before = accepted_.value_or(CounterValue{});
+  if (steady_ && next.number && before.number &&
+      cells_.shared.range.contains(cells_.place(end.time))) {
+    add_rise(cells_.place(end.time), {*next.number - *before.number,
+                                      static_cast<double>(end.time - before.time), next.decimals});
   }
   accepted_ = next;
   earlier_.reset();
 }
 
 inline void CounterState::count(const CounterValue& next) {
-  if (!pending_ || !accepted_ || !accepted_->number || !next.number ||
-      !is_outlier(*accepted_->number, *pending_->number, *next.number)) {
+  const auto before = accepted_ ? accepted_->number : std::nullopt,
+             value = pending_ ? pending_->number : std::nullopt;
+  if (!before || !value || !next.number || !is_outlier(*before, *value, *next.number))
     accept_pending(next.number);
-  }
   pending_ = next;
 }
 
 // Adds the step from the accepted value to the pending one.
 void CounterState::accept_pending(std::optional<double> later) {
   if (!pending_) return;
-  const std::optional<CounterValue> before = std::exchange(accepted_, pending_);
-  const CounterValue& next = *accepted_;
+  const CounterValue next = *pending_;
+  const std::optional<CounterValue> before = std::exchange(accepted_, next);
   pending_.reset();
   if (!before) return;
   const std::int64_t pause = next.time - before->time;
@@ -165,7 +166,7 @@ void CounterState::accept_pending(std::optional<double> later) {
   if (from != to) other_ = from;
   ends_rollup_ = false;
   const std::uint8_t decimals = std::max(before->decimals, next.decimals);
-  steps_.add(1, amount, static_cast<double>(pause));
+  steps_.add({1, amount, static_cast<double>(pause)});
   if (!spreads) {
     if (cells_.shared.range.contains(at))
       add_rise(at, {amount, static_cast<double>(pause), decimals});

@@ -70,10 +70,10 @@ class CounterState {
   // All steps, and the longest one that an edge of a bucket or of the range divides.
   struct Steps {
     double count = 0, amount = 0, micros = 0;
-    void add(double more, double rise, double length) {
-      count += more;
-      amount += std::abs(rise);
-      micros += length;
+    void add(const Steps& more) {
+      count += more.count;
+      amount += std::abs(more.amount);
+      micros += more.micros;
     }
   };
   Steps steps_, divided_;
