@@ -115,7 +115,11 @@ class PointEvaluation final : public Evaluation {
     const auto counts_at = [&](const Sample& point) {
       return hour_of(point) == hours.end() ? point.time : series::counts_at(point.time);
     };
-    const std::vector<Sample> points = merged(*output.pair);
+    std::vector<Sample> points = merged(*output.pair);
+    // Like that of a stream, the latest value stays after all sensors have fallen silent.
+    while (use_ == Use::latest && !points.empty() && std::isnan(points.back().value) &&
+           points.back().time > output.pair->newest)
+      points.pop_back();
     std::size_t at = 0;
     while (at < points.size() && counts_at(points[at]) < window_.first) ++at;
     const bool takes_neighbours = plan_.holds() && use_ != Use::rows;

@@ -144,7 +144,7 @@ def test_a_view_is_charted_and_exported(fleet):
     write(gate, "grid", "watts", [(start + m * MINUTE + 17 * SECOND, -1800) for m in range(180) if m != 70])
     fleet.await_count("grid", 179)
     gate.sql("CREATE VIEW house AS SELECT time, s.device, upper('x') AS site, s.watts + g.watts AS watts"
-             " FROM solar('1m') s JOIN grid('1m') g USING (time)")
+             " FROM solar('1m', 'mean') s JOIN grid('1m', 'mean') g USING (time)")
     sql = "SELECT count(*), ':from' FROM house WHERE time >= :from AND time < :to"
     same("all time", gate.sql(sql), [[179, ":from"]])
     same("an hour", gate.ask("/v1/sql", {"sql": sql, "from": start + HOUR, "to": str(start + 2 * HOUR)})["rows"],
@@ -425,7 +425,8 @@ def test_a_sleeping_inverter_gives_no_value_or_zero(fleet):
 
     def chart(formula):
         return fleet.chart(formula, begin, end)
-    same("sum", chart("pv.watts + mains.watts"), [500] * 120 + [800] * 180)
+    # The last value holds to the end of its three minutes.
+    same("sum", chart("pv.watts + mains.watts"), [500] * 120 + [800] * (-sunset // MINUTE % 3))
     for formula in "ifnull(pv.watts, 0) + mains.watts", "ifnull(mains.watts, 0) + ifnull(pv.watts, 0)":
         same(formula, chart(formula), [500] * 120 + [800] * 2 + [500] * 178)
         same(formula, fleet.firing(formula + " > 0"), {"gate": 500})

@@ -70,6 +70,13 @@ class Model:
         ends = pandas.Series(numpy.nan, list(silences(values, 2**40).values()), float)
         return pandas.concat([values, ends]).sort_index().reindex(SECONDS, method="ffill")
 
+    def pauses_in(self, name, start, end):
+        """Returns whether an unusually long pause of a field touches some time."""
+        times = self.readings[name].index.to_series()
+        pauses = -times.diff(-1)
+        is_long = pauses > max(1200, 3 * pauses.median())
+        return (is_long & (times < end) & (times + pauses > start)).any()
+
     def level(self, chance, depth, linear=False):
         """Returns the text and the seconds of a random formula of levels."""
         if depth == 0:
@@ -164,8 +171,9 @@ def test_levels_hold(gate, model):
         times = {at for name in LEVELS if name in formula for at in model.readings[name].index}
         same(f"times of {formula}", sorted(at for at, _ in rows), sorted(times & set(seconds.dropna().index)))
         expect(numpy.allclose([value for _, value in rows], seconds[[at for at, _ in rows]]), formula)
+        newest = gate.sql(f"SELECT time, value FROM f WHERE time = {max(times) * US}")
         same(f"latest of {formula}", gate.sql("SELECT time, value FROM f('latest') UNION SELECT time, value FROM latest('f')"),
-             gate.sql("SELECT time, value FROM f ORDER BY time DESC LIMIT 1"))
+             newest)
 
 
 def test_increases_and_amounts_add_up_in_any_bucket(gate, model):
@@ -289,6 +297,7 @@ def test_after_retention_sums_stay_exact_and_products_warn(rig):
     gate.start(DUNLIN_TEST_PACK_FILE=str(pack))
     pack.touch()
     rig.eventually(lambda: same("readings", gate.sql("SELECT count(*) FROM samples WHERE stream NOT GLOB '@*'"), [[0]]))
+    compared = 0
     for _ in range(8):
         buckets = chance.choice(["1h", "1d"]), chance.choice(ZONES[:2])
         for (formula, seconds), aggregate in ((model.level(chance, 3, True), chance.choice(["mean", "integral"])),
@@ -298,10 +307,15 @@ def test_after_retention_sums_stay_exact_and_products_warn(rig):
             begun = max(values.index[0] for values in model.readings.values())
             gate.dunlin("formula", "add", "f", formula)
             edges = [int(at) for at in model.starts[buckets].unique() if at > begun]
+            # Whether a value holds through a long pause is an estimate now.
+            exact = [at for at, end in zip(edges, edges[1:])
+                     if not any(model.pauses_in(name, at, end) for name in LEVELS if name in formula)]
+            compared += len(exact) * (aggregate != "sum")
             for route, found, warnings, error in by_routes(gate, "f", *buckets, aggregate, edges[0], edges[-1]):
-                expect(numpy.allclose([found.get(at, 0) for at in edges[:-1]], [wanted[at] for at in edges[:-1]],
+                expect(numpy.allclose([found.get(at, 0) for at in exact], [wanted[at] for at in exact],
                                       max(error, 1e-7), 1e-5), f"{route}: {aggregate} of {formula} by {buckets}, seed {SEED}")
                 expect("Retention" not in str(warnings), warnings)
+    expect(compared > 24, "the levels have pauses in nearly all buckets")
     seconds = model.field("grid.w") * 1.8 + 32
     answer = gate.ask("/v1/sql", {"sql": "SELECT max(max) FROM series('=grid.w * 1.8 + 32', 'value', '1d')"
                                          f" WHERE time < {SECONDS.stop * US}"})
