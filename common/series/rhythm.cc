@@ -49,16 +49,19 @@ void Rhythm::follow(const Datum& before, const Rollup& rollup) {
 
 UtcMicros Rhythm::end_of_long_pause(UtcMicros newest, UtcMicros next) const {
   constexpr std::size_t kEqualPauses = 10;
-  constexpr std::int64_t kMissedReadings = 5;
+  constexpr std::int64_t kMissedReadings = 5, kLostInARow = 4;
   if (size_ <= kEqualPauses) return next;
   std::array<std::int64_t, std::tuple_size_v<decltype(starts_)>> room{};
   const std::span pauses = std::span(room).first(size_ - 1);  // in slots
   for (std::size_t i = 0; i < pauses.size(); ++i)
     pauses[i] = (starts_[i] - starts_[i + 1]) / kSlotMicros;
   std::ranges::sort(pauses);
-  bool regular = false;
+  const auto longest_equal = [](std::int64_t pause) { return pause + 1 + pause / 10; };
+  // A lossy link makes some pauses longer, but none shorter.
+  bool regular = pauses[(pauses.size() - 1) / 2] <= longest_equal(pauses[0]) &&
+                 pauses.back() <= kLostInARow * pauses[(pauses.size() - 1) / 2];
   for (std::size_t i = 0; i + kEqualPauses <= pauses.size(); ++i)
-    regular = regular || pauses[i + kEqualPauses - 1] <= pauses[i] + 1 + pauses[i] / 10;
+    regular = regular || pauses[i + kEqualPauses - 1] <= longest_equal(pauses[i]);
   const std::int64_t usual = pauses[(pauses.size() - 1) / 2] * kSlotMicros;
   if (!regular || next - newest <= kMissedReadings * usual) return next;
   return std::clamp(starts_[0] + usual, newest + 1, next);
@@ -68,7 +71,7 @@ bool comes_to_rest(const Datum& before, const Datum& value) {
   const std::optional<double> from = before.as_number(), to = value.as_number();
   if (to && *to == 0) return true;
   if (before.is_null() || value.is_null()) return false;
-  if (from && to) return 10 * std::abs(*to) <= std::abs(*from) || (*from == 0 && *to == 1);
+  if (from && to) return 5 * std::abs(*to) <= std::abs(*from) || (*from == 0 && *to == 1);
   return from || to || before.text() != value.text();
 }
 

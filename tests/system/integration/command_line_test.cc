@@ -226,9 +226,9 @@ TEST_F(CommandLine, AnAppendedReadingSurvivesACrashAndIsExported) {
   EXPECT_EQ(sh("dunlin reading export air --to '2026-01-01 10:01' --format line"),
             R"(air,name=agent t=21.5,note="a \"b\", c",n=3i,ok=true 1767261600000000000)"
             "\n");
-  EXPECT_EQ(
-      sh("dunlin reading export air --device agent --every 1h --format jsonl | jq '.fields.t + 0'"),
-      "22\n-1\n");
+  EXPECT_EQ(sh("dunlin reading export air --device agent --every 1h --aggregate mean --format jsonl"
+               " | jq '.fields.t + 0'"),
+            "22\n-1\n");
   EXPECT_THAT(
       sh("dunlin reading export air --timezone +01:00 --from '2026-01-01 11:30' | sed -n 2p"),
       HasSubstr("2026-01-01 11:30:00,agent,22.5"));

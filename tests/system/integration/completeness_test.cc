@@ -159,7 +159,7 @@ TEST(Completeness, TheLibraryNamesALateDeviceOnEveryRoute) {
   DUNLIN_ASSERT_OK(pond.start());
   std::string lines;
   UtcMicros time = utc_now() - kUtcDay;
-  for (const char* value : {"100", "101", "0", "102", "103"})
+  for (const char* value : {"100", "101", "-1", "-2", "0"})
     lines += std::string("meter n=") + value + "i " + std::to_string(time += 1'000'000) + "\n";
   ASSERT_TRUE(pond.say(lines));
   ASSERT_TRUE(eventually([&] {

@@ -34,7 +34,7 @@ TEST(FieldMetadata, FollowsRenamesAndSurvivesJunk) {
     EXPECT_EQ(describe(R"("stream":"plug","field":"e",)" + std::string(wrong)), 400) << wrong;
   EXPECT_THAT(gateway.dunlin({"stream", "list"}).text, testing::ContainsRegex("kWh +counter"));
   EXPECT_THAT(gateway.get("/v1/series?stream=plug&values=auto").body,
-              testing::ContainsRegex(R"("e",3.*"increase".*"p",6.*"mean")"));
+              testing::ContainsRegex(R"("e",3.*"increase".*"p",6\.99.*"time_mean")"));
   EXPECT_TRUE(comes("/v1/timeline?kind=metadata", "unit kWh; kind counter"));
 
   // Another field takes the name that the first row still has in the table.
@@ -90,7 +90,8 @@ TEST(FieldMetadata, OneTokenChangesNothingForAnother) {
   write(first, "heading");
   write(second, "bearing");
   const std::string answer = gateway.get("/v1/series" + first + "&stream=mast&values=auto").body;
-  EXPECT_THAT(answer, testing::ContainsRegex(R"("bearing",190.*"heading".*"circular_mean")"));
+  EXPECT_THAT(answer,
+              testing::ContainsRegex(R"("bearing",.*"time_mean".*"heading".*"circular_mean")"));
   EXPECT_THAT(answer, testing::Not(HasSubstr("warnings"))) << "a missing unit disagrees with none";
   EXPECT_THAT(gateway.get("/v1/fields" + first).body, HasSubstr(R"("deg","",)"));
 }

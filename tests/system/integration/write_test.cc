@@ -292,7 +292,7 @@ TEST(Write, ATokenLeavesNoEffectOnNamesTypesAndImports) {
       post(gateway, kSeconds + "&p=" + token, "door state=1 2\nAir temp=1 2\nair v=1 2").status,
       204);
   ASSERT_EQ(post(gateway, kSeconds, "Air Temp=7i 1").status, 204);  // it must not adopt `temp`
-  EXPECT_THAT(gateway.dunlin({"sql", "SELECT state FROM door"}).text, HasSubstr("words are NULL"));
+  EXPECT_THAT(gateway.dunlin({"sql", "SELECT state FROM door"}).text, HasSubstr("1.0"));
   test::purge(gateway,
               test::correct(gateway, R"({"action":"delete","streams":["door","Air","air"],)"
                                      R"("from":2000000})"));

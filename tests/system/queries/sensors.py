@@ -25,11 +25,12 @@ def silences(values, now, second=1):
     for place in (pauses > 20 * MINUTE * second).to_numpy().nonzero()[0]:
         at, value, before = times.iloc[place], values.iloc[place], values.iloc[max(place - 1, 0)]
         rests = value != before if isinstance(value, str) else (
-            value == 0 or 10 * abs(value) <= abs(before) or (before, value) == (0, 1))
+            value == 0 or 5 * abs(value) <= abs(before) or (before, value) == (0, 1))
         steps = (times.iloc[:place + 1] // slot).drop_duplicates().diff().dropna().tail(14).sort_values()
-        is_regular = (steps.shift(-9) <= steps + 1 + steps // 10).any()
-        if is_regular and not rests:
-            usual = int(steps.quantile(interpolation="lower"))
+        if len(steps) < 10 or rests:
+            continue
+        usual, equal = int(steps.quantile(interpolation="lower")), steps + 1 + steps // 10
+        if (steps.shift(-9) <= equal).any() or (usual <= equal.min() and steps.max() <= 4 * usual):
             if pauses.iloc[place] > 5 * usual * slot:
                 ends[int(at)] = int(at // slot + usual) * slot
     return ends

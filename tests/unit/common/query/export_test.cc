@@ -103,7 +103,9 @@ TEST_P(TaggedExport, WarnsOfValuesThatAnImportWouldChange) {
 
 TEST_P(TaggedExport, MeansKeepSeriesApart) {
   const std::string day = "2023-11-14T00:00:00.000000Z,node,";
-  EXPECT_THAT(lines({{"every", "1d"}, {"tags", rooms({"r 1", "r 2"})}}),
+  EXPECT_THAT(lines({{"every", "1d"},
+                     {"options", nlohmann::json::array({"mean"})},
+                     {"tags", rooms({"r 1", "r 2"})}}),
               testing::ElementsAre(testing::_, day + "r 1,199.0", day + "r 2,200.0"));
 }
 

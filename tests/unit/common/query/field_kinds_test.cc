@@ -39,7 +39,7 @@ TEST_F(FieldKindsTest, ADeviceOrTokenCannotChangeTheKindOfAnother) {
   write(meter, 2, FieldKind::counter);
   write(meter, 3, FieldKind::unknown);
   write(hostile, 99, FieldKind::state);
-  EXPECT_EQ(chosen_for(plain), "mean");
+  EXPECT_EQ(chosen_for(plain), "time_mean");
   EXPECT_EQ(chosen_for(meter), "increase");
   EXPECT_EQ(chosen_for(hostile), "last");
 }

@@ -259,7 +259,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
       }
       case 4:
         return expect_same(
-            "SELECT time, " + key + ", h FROM air('all')" + where,
+            "SELECT time, " + key + ", h FROM air('all', 'mean')" + where,
             "SELECT min(time), " + key + ", avg(h) FROM air" + where + " GROUP BY " + key);
       case 5:
         return expect_same(

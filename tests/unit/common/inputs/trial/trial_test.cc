@@ -31,7 +31,7 @@ command = ["printf", "PASSKEY=abc&t=1\\n\\377\\033\\nt=99&h=2\\n"])");
   EXPECT_EQ(result.messages[0].raw, "PASSKEY=***&t=1");
   EXPECT_THAT(result.messages[0].readings, ElementsAre("exec  t=1"));
   EXPECT_EQ(result.messages[1].raw, "\\xff\\x1b");
-  EXPECT_THAT(result.messages[1].errors, ElementsAre(HasSubstr("not a form")));
+  EXPECT_THAT(result.messages[1].errors, ElementsAre(HasSubstr("not UTF-8")));
   EXPECT_THAT(result.messages[2].readings, ElementsAre("exec  h=2"));
   EXPECT_THAT(result.messages[2].errors, ElementsAre(HasSubstr("above max")));
   EXPECT_FALSE(result.works);
