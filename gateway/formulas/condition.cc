@@ -284,7 +284,7 @@ Result<Formula> parse_with(query::Reader& reader, const std::string& text) {
 Result<std::string> checked_condition(query::Reader& reader, std::string text,
                                       const Formula& formula) {
   DUNLIN_TRY(
-      reader.scan(kTimeMax, [&](Snapshot& context) { return check_units(context, formula); }));
+      reader.scan(kTimeMax, [&](Snapshot& context) { return check_for_saving(context, formula); }));
   DUNLIN_TRY(check_windows(formula));
   DUNLIN_ASSIGN(const std::vector<Present> operands, read_operands(reader, formula));
   std::vector<Members> members;

@@ -35,7 +35,7 @@ Result<std::string> checked(series::Snapshot& context, const std::string& name, 
   DUNLIN_ASSIGN(const auto bound, formulas::Value::bind(context, name, text));
   const auto& value = static_cast<const formulas::Value&>(*bound);
   if (reads_value(context, value, name)) return refusal(name + " would read itself");
-  DUNLIN_TRY(formulas::check_units(context, value.formula));
+  DUNLIN_TRY(formulas::check_for_saving(context, value.formula));
   DUNLIN_ASSIGN(const formulas::Plan* const plan, value.plan(context));
   for (std::size_t i = 0; i < plan->members.size(); ++i) {
     if (plan->members[i].empty())

@@ -113,6 +113,22 @@ Result<Members> members_of_stream(Snapshot& context, const Formula::Operand& ope
   }
 }
 
+// Refuses a test of the device that names none, if the stream has its own tag `device`.
+Result<void> check_device_tests(const Catalog& catalog, const Formula::Operand& operand,
+                                const ChosenFields& field) {
+  const auto is_namesake = [](const Catalog::Column& each) {
+    return each.is_tag && each.name == "device";
+  };
+  if (std::ranges::none_of(field.stream->columns, is_namesake)) return {};
+  for (const rules::Condition::TagTest& test : operand.selector) {
+    if (test.key == "device" && catalog.logs_of_device(catalog.present_name(test.value)).empty())
+      return refusal("no device has the name " + test.value + " in " + operand.text +
+                     "; write device_tag for the stream's own tag, or device for the device that"
+                     " has stored the reading");
+  }
+  return {};
+}
+
 }  // namespace
 
 void enable() {
@@ -154,9 +170,10 @@ Result<void> check_operand(const Formula::Operand& operand, const ChosenFields& 
   return {};
 }
 
-Result<void> check_units(Snapshot& context, const Formula& formula) {
+Result<void> check_for_saving(Snapshot& context, const Formula& formula) {
   for (const Formula::Operand& operand : formula.operands) {
     DUNLIN_ASSIGN(const auto field, find_field(context, operand.name));
+    if (field) DUNLIN_TRY(check_device_tests(*context.catalog, operand, *field));
     if (!field || !operand.in_celsius) continue;
     for (const Catalog::Shape* const shape : field->stream->shapes) {
       const auto own = std::ranges::find(shape->fields, field->column(0).name, &Field::name);
@@ -212,6 +229,8 @@ Result<std::unique_ptr<query::ComputedValue>> Value::bind(Snapshot& context,
       return unknown_field(context,
                            context.catalog->scope().is_limited() ? operand.text : operand.name);
     DUNLIN_TRY(check_operand(operand, *field));
+    if (name.starts_with(query::kFormulaSign))
+      DUNLIN_TRY(check_device_tests(*context.catalog, operand, *field));
     DUNLIN_TRY(join_period(period, operand.length));
     value->fields.push_back(*field);
     value->add_tags(*field->stream);

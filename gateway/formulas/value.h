@@ -17,9 +17,10 @@ Result<std::optional<series::ChosenFields>> find_field(Snapshot& context, const 
 Error unknown_field(const Snapshot& context, const std::string& name);
 // Returns `invalid_argument` if an operand cannot use its field or its selector.
 Result<void> check_operand(const Formula::Operand& operand, const series::ChosenFields& field);
-// Returns `invalid_argument` if a function gets a wrong unit. Only saving checks that, because a
-// device that comes later must not stop the formula for the others.
-Result<void> check_units(Snapshot& context, const Formula& formula);
+// Returns `invalid_argument` if a function gets a wrong unit, or if `device` in a selector seems to
+// mean a tag. Only saving checks that, because a device that comes later must not stop the formula
+// for the others.
+Result<void> check_for_saving(Snapshot& context, const Formula& formula);
 
 // Lists the series that an operand selects. With `present`, their newest values are those that are
 // not dated ahead, and `present` gets these. Only then does the snapshot note the question.

@@ -5,6 +5,7 @@
 #include "common/base/text/json.h"
 #include "common/query/export/export.h"
 #include "common/query/inspect.h"
+#include "common/query/sql/device_check.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/statement.h"
 #include "common/tables/service/sql_json.h"
@@ -24,6 +25,43 @@ bool wants_originals(const http::Request& request) {
 query::RowWriter::Types place_of_types(const http::Request& request) {
   using enum query::RowWriter::Types;
   return request.header("dunlin-types") == "first" ? first : last;
+}
+
+// Refuses a new view whose query would be refused for the name `device`. Other errors do not count,
+// because a view may come before its streams. `words` is one statement of `sql`.
+Result<void> check_new_view(const std::string& path, const std::string& sql,
+                            const std::vector<storage::Word>& words) {
+  if (!storage::is(words, 0, "create") || !storage::is(words, 1, "view")) return {};
+  std::size_t as = 3;
+  while (as < words.size() && (words[as].depth > 0 || !storage::is(words, as, "as"))) ++as;
+  if (as + 1 >= words.size()) return {};
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
+  if (storage::is(words, 2, "if") && as > 5) {
+    const Result<query::Table> saved =
+        reader.query("SELECT 1 FROM temp.sqlite_schema WHERE name = ?", SqlValues{words[5].text});
+    if (saved.ok() && !saved->rows.empty()) return {};
+  }
+  const std::string select = sql.substr(words[as].end, words.back().end - words[as].end);
+  const Result<query::Table> tried = reader.query("SELECT * FROM (" + select + ") LIMIT 0", {},
+                                                  {.time_max = std::chrono::seconds(1)});
+  if (!tried.ok() && tried.error().reason == query::kAmbiguousDevice) return tried.error();
+  return {};
+}
+
+Result<void> check_new_views(const std::string& path, const std::string& sql) {
+  if (query::kind_of_statement(sql) != query::StatementKind::defines) return {};
+  std::vector<storage::Word> statement;
+  for (auto word = storage::next_word(sql); word; word = storage::next_word(sql, *word)) {
+    // Programs send their migrations again at each start, when the views are saved already.
+    if (statement.empty() && word->text == "migration") return {};
+    if (word->quoted || word->text != ";") {
+      statement.push_back(*word);
+    } else {
+      DUNLIN_TRY(check_new_view(path, sql, statement));
+      statement.clear();
+    }
+  }
+  return check_new_view(path, sql, statement);
 }
 
 }  // namespace
@@ -134,7 +172,11 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     const Rights rights = guard.rights_of(request);
     const std::string user = rights.user;
     if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
-    const auto run = [&] { return tables::answer_write(*tables, user, *sql, rights.admin); };
+    const auto run = [&] {
+      if (const Result<void> clear = check_new_views(path_, sql->sql); !clear.ok())
+        return http::problem(clear.error());
+      return tables::answer_write(*tables, user, *sql, rights.admin);
+    };
     http::Response response = tables == nullptr ? no_tables() : write(run);
     const bool refused = tables == nullptr || response.status == 400;
     if (!refused || !correct_ || !query::may_correct(sql->sql)) return response;

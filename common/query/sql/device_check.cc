@@ -4,6 +4,7 @@
 
 #include "common/base/text/text.h"
 #include "common/query/sql/samples_table.h"
+#include "common/query/sql/table_function.h"
 #include "common/query/sql/time_rewrite.h"
 
 namespace dunlin::query {
@@ -31,16 +32,35 @@ class DeviceCheck {
       const Operand::Namesake& other = *each.namesake;
       const bool is_doubtful =
           other.is_device_tag && !is_saved ? !is_clear(at, other.own) : meets_no_device(at);
-      if (is_doubtful) {
-        return "the name " + name + " is ambiguous, because the stream has its own; write " +
-               other.own + " for that, or " + other.author +
-               " for the device that has stored the reading";
-      }
+      if (is_doubtful) return ambiguity(name, other);
+    }
+    return "";
+  }
+
+  // Returns why the option 'by=device' of the table at a word is ambiguous, or "".
+  std::string doubt_in_options(std::size_t at) {
+    if (!sql_.tables.contains(at) || !sql_.is(at + 1, "(")) return "";
+    for (const std::size_t each : operands_.items(at + 2)) {
+      const Operand option = operands_.operand(each);
+      if (option.text() == nullptr || !option.text()->starts_with("by=")) continue;
+      const std::vector<std::string> keys = field_names(option.text()->substr(3));
+      if (std::ranges::count(keys, "device") == 0) continue;
+      const std::vector<Operand> columns = operands_.joined(at, "device");
+      if (columns.empty()) continue;
+      const std::optional<Operand::Namesake>& other = columns.back().namesake;
+      if (other && other->is_device_tag && std::ranges::count(keys, other->own) == 0)
+        return ambiguity("device in 'by='", *other);
     }
     return "";
   }
 
  private:
+  static std::string ambiguity(const std::string& name, const Operand::Namesake& other) {
+    return "the name " + name + " is ambiguous, because the stream has its own; write " +
+           other.own + " for that, or " + other.author +
+           " for the device that has stored the reading";
+  }
+
   // Returns whether the column is a whole item of SELECT, GROUP BY or ORDER BY beside the tag, or
   // sorts by a result.
   bool is_clear(std::size_t at, const std::string& tag) {
@@ -104,8 +124,9 @@ Result<void> check_device_names(const SqlOutline& outline, Operands& operands,
   for (std::size_t at = 0; at < outline.words.size(); ++at) {
     const bool keeps_meaning = is_saved || at < outline.statement;
     std::string doubt = check.doubt_at(at, keeps_meaning);
+    if (doubt.empty() && !keeps_meaning) doubt = check.doubt_in_options(at);
     if (doubt.empty()) continue;
-    if (!keeps_meaning) return {Errc::invalid_argument, std::move(doubt)};
+    if (!keeps_meaning) return Error{Errc::invalid_argument, std::move(doubt), kAmbiguousDevice};
     read_set->warn(Warning::Code::approximate, kDoubtfulSql, std::move(doubt));
   }
   return {};

@@ -19,11 +19,13 @@ using IsDevice = std::function<bool(const std::string&)>;
 
 // Returns `invalid_argument`, with both spellings, for an ambiguous `device` or `node` in a query
 // or an expression. Beside a tag `device`, that is any use of the name outside of a list that also
-// has the tag. Otherwise it is a comparison with a text that names no device.
+// has the tag, also in 'by='. Otherwise it is a comparison with a text that names no device. The
+// error has the reason kAmbiguousDevice.
 //
 // Any device can add a tag, so a view or a statement that `is_saved` keeps its meaning. Such a
 // comparison only gets the warning kDoubtfulSql there. `read_set` may be null for other SQL.
 Result<void> check_device_names(const SqlOutline& outline, Operands& operands,
                                 const IsDevice& is_device, ReadSet* read_set, bool is_saved);
+inline constexpr char kAmbiguousDevice[] = "ambiguous_device";
 
 }  // namespace dunlin::query

@@ -586,6 +586,8 @@ Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& que
   DUNLIN_TRY(read_arguments(whole ? "" : bucket, question.options, request));
   if (table.computed) DUNLIN_TRY(default_to_own_zone(*table.context, request));
   request.default_to_auto();
+  if (request.group_by && std::erase(*request.group_by, device_column_of(table.columns())) > 0)
+    request.by_device = true;
   DUNLIN_TRY(resolve_tags(request, table.columns()));
   request.where = question.filter.tags;
   if (!request.group_by) return request;

@@ -224,6 +224,16 @@ class ValueCache {
     std::map<UtcMicros, ValueWindow> windows = {};  // by their last time
   };
 
+  // Returns whether 'device=' or 'node=' can only mean the stream's tag of that name.
+  static bool means_own_tag(const Catalog& catalog, const Catalog::Stream& stream,
+                            const std::string& key, const std::string& value) {
+    const auto is_it = [&key](const Catalog::Column& each) {
+      return each.is_tag && each.declared == key;
+    };
+    return !value.empty() && std::ranges::any_of(stream.columns, is_it) &&
+           catalog.logs_of_device(catalog.present_name(value)).empty();
+  }
+
   // `arguments` has the stream, the field and the options.
   static Result<Source> source_of(Snapshot& context, const std::vector<std::string>& arguments) {
     Source source;
@@ -240,7 +250,8 @@ class ValueCache {
       const std::string value = arguments[i].substr(equals + 1);
       if (key == "hold") {
         DUNLIN_ASSIGN(source.hold, parse_length(value));
-      } else if (key == "device" || key == "node") {
+      } else if ((key == "device" || key == "node") &&
+                 !means_own_tag(*context.catalog, *source.fields.stream, key, value)) {
         (key == "node" ? source.request.nodes : source.request.names) = {value};
       } else {
         source.request.where.push_back({key.substr(key.starts_with("tag.") ? 4 : 0), {value}});

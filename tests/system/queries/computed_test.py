@@ -212,8 +212,12 @@ def test_saved_sql_keeps_its_meaning_when_a_tag_makes_device_ambiguous(fleet):
     gate.write(f'cold,device=freezer t="E4" {start + 1}\n')
     fleet.await_count("cold", 2)
     rows = [[start, "gate", 5], [start + 1, "gate", "E4"]]
-    for refused in refusal(gate.sql, sql), refusal(put_rule, gate, "colder", sql):
+    for refused in refusal(gate.sql, sql), refusal(put_rule, gate, "colder", sql), refusal(gate.sql, f"CREATE VIEW colder AS {sql}"):
         expect("device_tag" in refused and "_device" in refused, refused)
+    gate.sql(f"CREATE VIEW IF NOT EXISTS own_cold AS {sql}")
+    for refused in (refusal(gate.sql, "SELECT value FROM latest('=cold.t{device=freezer} * 2')"),
+                    refusal(put_rule, gate, "colder", "cold.t{device=freezer} * 2 > 1")):
+        expect("write device_tag" in refused, refused)
     same("view", gate.sql("SELECT * FROM own_cold WHERE device = 'gate' ORDER BY time"), rows)
     same("panel", gate.ask("/v1/sql?saved=true", {"sql": sql + " ORDER BY time"})["rows"], rows)
     episodes = gate.ask("/v1/episodes?rule=cold")

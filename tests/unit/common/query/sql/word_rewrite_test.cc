@@ -161,6 +161,7 @@ TEST_F(WordsAmongNumbersTest, ATagMakesTheNameDeviceAmbiguous) {
         "SELECT device_tag FROM pump WHERE device = 'node'",
         "SELECT device_tag AS device FROM pump GROUP BY device",
         "SELECT n FROM (SELECT * FROM pump) WHERE device LIKE 'f%'",
+        "SELECT n FROM pump('all', 'by=device')",
         "SELECT 1 FROM pump JOIN device_labels USING (device)"}) {
     EXPECT_THAT(answer(sql), testing::HasSubstr("write device_tag for that, or _device for"))
         << sql;
@@ -173,6 +174,10 @@ TEST_F(WordsAmongNumbersTest, ATagMakesTheNameDeviceAmbiguous) {
       {"SELECT _device AS device FROM pump('latest') ORDER BY device", "node"},
       {"SELECT device, device_tag FROM pump GROUP BY device, device_tag", "node,freezer"},
       {"SELECT count(*) FROM (SELECT * FROM pump)", "6"},
+      {"SELECT _device, n FROM pump('all', 'count', 'by=_device')", "node,6"},
+      {"SELECT device_tag, n FROM pump('all', 'count', 'by=device,device_tag')", "freezer,6"},
+      {"SELECT value_at('pump', 'n', max(time), 'device=freezer') FROM pump", "6"},
+      {"SELECT value_at('pump', 'n', max(time), 'device=node') FROM pump", "6"},
       {"SELECT device FROM latest('pump', 'n') WHERE device = 'node'", "node"},
   });
 
@@ -181,6 +186,7 @@ TEST_F(WordsAmongNumbersTest, ATagMakesTheNameDeviceAmbiguous) {
   const Result<Table> saved = reader->query("SELECT * FROM pump WHERE device = 'node'");
   EXPECT_EQ(saved->rows.size(), 6U);
   EXPECT_TRUE(saved->warnings.empty());
+  EXPECT_TRUE(reader->query("SELECT n FROM pump('all', 'by=device')").ok());
   EXPECT_EQ(reader->query("SELECT n FROM pump WHERE device = 'freezer'")->warnings.size(), 1U);
 }
 
