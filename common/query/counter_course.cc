@@ -26,8 +26,11 @@ void CounterCourse::accept_pending() {
   if (!pending_) return;
   const Piece& next = *pending_;
   if (!next.single) watch({next.times, next.first, next.last, next.rise});
-  if (pieces_.empty() || start_of_hour(next.times.first) > pieces_.back().times.first ||
+  if (pieces_.empty() || apart_ > 0 ||
+      start_of_hour(next.times.first) > pieces_.back().times.first ||
       is_jump(pieces_.back().last, next.first)) {
+    if (apart_ > 0) apart_ -= 1;
+    if (!pieces_.empty() && is_far_off(pieces_.back().last, next.first)) apart_ = kDetourValuesMax;
     pieces_.push_back(next);
     overflows_ = pieces_.size() > kPiecesMax && watched_.empty();
     return;
@@ -42,9 +45,12 @@ void CounterCourse::accept_pending() {
   last.times.last = next.times.last;
 }
 
+bool CounterCourse::is_watched(TimeSpan step) const {
+  return watched_.contains(step.last) && !(is_marked_ && is_marked_(step));
+}
+
 void CounterCourse::watch(const CounterStep& step) {
-  if (watched_.contains(step.times.last) &&
-      (!largest_ || std::abs(step.amount) > std::abs(largest_->amount)))
+  if (is_watched(step.times) && (!largest_ || std::abs(step.amount) > std::abs(largest_->amount)))
     largest_ = step;
 }
 
@@ -58,11 +64,54 @@ void CounterCourse::finish() {
     piece.returns_at = end_of_excursion(i, pieces_.size(), at);
     if (piece.returns_at > 0) pieces_[piece.returns_at].left_at = i;
     piece.excursions = before.excursions + (piece.returns_at > 0 ? 1U : 0U);
+  }
+  find_detours();
+  add_up();
+}
+
+// Leaves only those detours marked that are dropouts. A daily counter with few readings makes
+// detours too, but it counts as much on other days, or makes them all the time.
+void CounterCourse::find_detours() {
+  constexpr std::size_t kOthersMax = 2;
+  const auto at = [this](std::size_t i) -> const CounterStretch& { return pieces_[i]; };
+  struct Detour {
+    std::size_t begin, end;
+    UtcMicros time;
+  };
+  std::vector<Detour> all;
+  for (std::size_t i = 1; i < pieces_.size(); ++i) {
+    const std::size_t end = end_of_detour(i, pieces_.size(), at);
+    if (end == 0) continue;
+    all.push_back({i, end, pieces_[i].times.first});
+    for (std::size_t piece = i; piece <= end; ++piece) pieces_[piece].detour = i;
+    i = end;
+  }
+  add_up();
+  for (const auto& [begin, end, time] : all) {
+    const Piece& level = pieces_[begin - 1];
+    const Side before = week_before(begin), after = week_from(end);
+    const auto near = std::ranges::upper_bound(all, time + kWeekMicros, {}, &Detour::time) -
+                      std::ranges::lower_bound(all, time - kWeekMicros, {}, &Detour::time);
+    const std::size_t others =
+        static_cast<std::size_t>(near) - 1 + before.excursions + after.excursions;
+    const std::int64_t micros = pieces_[end].times.first - level.times.last;
+    const bool brief =
+        micros <= kHourMicros && 10 * static_cast<double>(micros) * static_cast<double>(others) <
+                                     before.micros + after.micros;
+    if (before.amount < level.last / 2 && (others <= kOthersMax || brief)) continue;
+    for (std::size_t piece = begin; piece <= end; ++piece) pieces_[piece].detour = 0;
+  }
+}
+
+void CounterCourse::add_up() {
+  for (std::size_t i = 1; i < pieces_.size(); ++i) {
+    Piece& piece = pieces_[i];
+    const Piece& before = pieces_[i - 1];
     double amount = amount_of_step(before.last, piece.first);
     // A large fall must not hide the rise that makes up for it, nor may either cancel the other.
     if (is_large(before.last, piece.first))
       amount = is_reset(before.last, piece.first) ? 0 : std::abs(amount);
-    if (piece.returns_at > 0 || piece.left_at > 0) amount = 0;
+    if (piece.returns_at > 0 || piece.left_at > 0 || piece.detour > 0) amount = 0;
     piece.counted = before.counted + before.rise + amount;
   }
 }
@@ -119,6 +168,10 @@ bool CounterCourse::is_dropout(std::size_t left_at) const {
 std::optional<double> CounterCourse::amount_in_dropout(const CounterStep& step) const {
   const std::size_t piece = find(step);
   if (piece == 0) return std::nullopt;
+  if (const std::size_t begin = pieces_[piece].detour; begin > 0) {
+    const bool returns = piece + 1 == pieces_.size() || pieces_[piece + 1].detour != begin;
+    return returns ? step.to - pieces_[begin - 1].last : 0;
+  }
   if (const std::size_t left_at = pieces_[piece].left_at; left_at > 0 && is_dropout(left_at))
     return step.to - pieces_[left_at - 1].last;
   if (pieces_[piece].returns_at > 0 && is_dropout(piece)) return 0;
@@ -149,8 +202,7 @@ std::optional<CounterStep> CounterCourse::largest_step(bool with_dropouts) const
   std::optional<CounterStep> largest = largest_;
   for (std::size_t i = 1; i < pieces_.size(); ++i) {
     const CounterStep step = step_into(i);
-    if (watched_.contains(step.times.last) &&
-        (!largest || std::abs(step.amount) > std::abs(largest->amount)) &&
+    if (is_watched(step.times) && (!largest || std::abs(step.amount) > std::abs(largest->amount)) &&
         (with_dropouts || !amount_in_dropout(step)))
       largest = step;
   }

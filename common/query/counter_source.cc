@@ -16,11 +16,17 @@ constexpr std::string_view kExchangeLabel = "exchange of ", kConsumptionLabel = 
 // Collects the courses of the series that a cursor delivers.
 class CourseList {
  public:
-  explicit CourseList(TimeSpan watched) : watched_(watched) {}
+  CourseList(TimeSpan watched, const CounterSource& source) : watched_(watched), source_(source) {}
 
   void add(const Series& series, const Batch& batch) {
     const auto [place, fresh] = places_.try_emplace(series.id, all_.size());
-    if (fresh) all_.push_back({series.log, series.tags, CounterCourse(watched_)});
+    if (fresh) {
+      const auto is_marked = [marks = source_.marks_of(series, 0)](TimeSpan step) {
+        return std::ranges::any_of(marks,
+                                   [step](const ExchangeMark& each) { return each.touches(step); });
+      };
+      all_.push_back({series.log, series.tags, CounterCourse(watched_, is_marked)});
+    }
     CounterCourse& course = all_[place->second].course;
     const auto add_rows = [&](std::size_t begin, std::size_t end) {
       for (std::size_t row = begin; row < end; ++row) {
@@ -37,6 +43,7 @@ class CourseList {
 
  private:
   TimeSpan watched_;
+  const CounterSource& source_;
   std::map<std::uint32_t, std::size_t> places_;
   std::vector<SeriesCourse> all_;
 };
@@ -119,7 +126,8 @@ bool ExchangeMark::is_for(const Catalog::Log& log, const Tags& tags) const {
 
 Result<std::vector<SeriesCourse>> read_courses(Snapshot& context, const SeriesRequest& request,
                                                const ChosenFields& field, TimeSpan watched) {
-  CourseList list(watched);
+  const CounterSource source(context, request, field);
+  CourseList list(watched, source);
   ReadSet said = std::exchange(context.read_set, {});
   const ComputedValue* const computed = ComputedValues::of(context, *field.stream);
   const Result<void> read =

@@ -156,12 +156,14 @@ void CounterState::accept_pending(std::optional<double> later) {
   const UtcMicros at = cells_.place(time);
   const TimeSpan times{before->time, next.time};
   double amount = amount_of_step(from, to);
+  if (later && is_far_off(from, to)) away_ = kDetourValuesMax + 1;
   if (const ExchangeMark* const mark = mark_at(times)) {
     if (mark->jump) amount = 0;
-  } else if (is_jump(from, to) &&
+  } else if ((is_jump(from, to) || (away_ > 0 && amount != 0)) &&
              cells_.shared.range.overlaps({spreads ? cells_.place(before->time) : at, at})) {
     amount = amount_of_jump({times, from, to, amount}, later);
   }
+  if (away_ > 0) away_ -= 1;
   earlier_ = from;
   if (from != to) other_ = from;
   ends_rollup_ = false;
@@ -193,13 +195,9 @@ inline const ExchangeMark* CounterState::mark_at(TimeSpan times) const {
 // The values beside a step rule out most dropouts and exchanges, which spares reading the course.
 double CounterState::amount_of_jump(const CounterStep& step, std::optional<double> later) {
   const auto& [times, from, to, amount] = step;
-  // The next value may be an outlier among equal ones. After a restart, any value is that far off.
-  const bool may_stand =
-      later && (*later == to || is_reset(to, *later) || (*later > 2 * to && to >= from / 100));
-  const bool may_leave = amount != 0 && may_stand && is_far_off(from, to);
   const bool may_return =
       earlier_ == from && is_far_off(to, from) && (!other_ || is_back(*other_, to));
-  if (may_leave || may_return) {
+  if ((away_ > 0 && amount != 0) || may_return) {
     if (const auto counted = course_around(times).amount_in_dropout(step)) return *counted;
   }
   if (earlier_ && later && !ends_rollup_ && is_lone_jump(*earlier_, from, to, *later)) {
@@ -207,14 +205,14 @@ double CounterState::amount_of_jump(const CounterStep& step, std::optional<doubl
     if (jump == CounterCourse::Jump::exchange) {
       warn(
           "The answer takes a jump of a counter for the exchange of its meter. If it is "
-          "consumption, run `dunlin reading exchange --consumption`. The jump is at",
+          "consumption, run `dunlin reading exchange --consumption` on a gateway. The jump is at",
           step);
       return 0;
     }
     if (jump == CounterCourse::Jump::doubtful) {
       warn(
           "The answer counts a large jump of a counter. If its meter was exchanged, run `dunlin "
-          "reading exchange`. The jump is at",
+          "reading exchange` on a gateway. The jump is at",
           step);
     }
   }

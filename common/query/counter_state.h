@@ -60,6 +60,7 @@ class CounterState {
   // The value before the accepted one, and the last one that differs from it. Nothing is unknown.
   std::optional<double> earlier_, other_;
   bool ends_rollup_ = false;  // the accepted value is the last of a rollup of several
+  std::size_t away_ = 0;      // so many further steps may belong to a detour
   // Only a jump needs the course of the counter. It serves the steps within `judged_`.
   std::optional<CounterCourse> course_;
   TimeSpan judged_;

@@ -17,7 +17,7 @@ struct FoundExchange {
   std::optional<query::CounterStep> step = {};
 };
 
-// Returns the largest step that ends in the range, among all selected series.
+// Returns the largest unmarked step that ends in the range, among all selected series.
 Result<std::vector<FoundExchange>> find_exchange(series::Snapshot& context,
                                                  query::SeriesRequest request,
                                                  const series::ChosenFields& field, bool counts) {
@@ -33,7 +33,8 @@ Result<std::vector<FoundExchange>> find_exchange(series::Snapshot& context,
     owner = &each;
     largest = *step;
   }
-  if (owner == nullptr) return {Errc::not_found, "the counter has no step in this time"};
+  if (owner == nullptr)
+    return {Errc::not_found, "the counter has no step in this time that is not yet marked"};
   DUNLIN_ASSIGN(Tags tags, tags_from_json(owner->tags));
   // The mark names the tags that its series lacks, so that it applies to no other series.
   for (const series::Catalog::Column& column : field.stream->columns) {

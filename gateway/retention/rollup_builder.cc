@@ -11,15 +11,23 @@ namespace {
 
 // What the rules for counters see of a value or a rollup. A query judges only single values.
 struct CounterEnds : series::CounterStretch {
-  bool stray = false;  // an outlier, or an end of an excursion; a rollup with it has no increase
-  bool jump = false;   // it stands beside a lone jump, which may be the exchange of a meter
-  bool edge = false;   // values beyond the known ones may make it a stray
+  bool stray = false;   // an outlier, or an end of an excursion; a rollup with it has no increase
+  bool detour = false;  // a value of a detour, or the one that is back
+  bool jump = false;    // it stands beside a lone jump, which may be the exchange of a meter
+  bool edge = false;    // values beyond the known ones may make it a stray
 };
 
 // Marks the values that stay single at one edge. `all` begins at that edge.
 template <typename Iterator>
 void mark_edge(Iterator all, std::ptrdiff_t size, std::ptrdiff_t edge, bool reversed) {
   for (std::ptrdiff_t i = 0; i < std::min(edge, size) && all[i].single; ++i) all[i].edge = true;
+  // The outer values may be a part of a detour, which may also span all values.
+  constexpr auto kOuterMax = static_cast<std::ptrdiff_t>(series::kDetourValuesMax);
+  for (std::ptrdiff_t i = 1; i <= std::min(kOuterMax, size) && all[i - 1].single; ++i) {
+    if (i < size && !series::is_far_off(reversed ? all[i].last : all[i].first, all[i - 1].first))
+      continue;
+    for (std::ptrdiff_t outer = 0; outer < i; ++outer) all[outer].edge = true;
+  }
   // Each of the first changes may be one half of an excursion, however long the counter has rested.
   for (std::ptrdiff_t i = 1, changes = 0; i < size && changes < 3 && all[i - 1].steady; ++i) {
     CounterEnds &before = all[reversed ? i : i - 1], &after = all[reversed ? i - 1 : i];
@@ -45,6 +53,9 @@ void mark_strays(std::vector<CounterEnds>& all, std::ptrdiff_t edge) {
     if (!series::is_jump(before.last, after.first)) continue;
     if (const std::size_t end = series::end_of_excursion(i, kept.size(), at); end > 0)
       after.stray = kept[end]->stray = true;
+    if (const std::size_t end = series::end_of_detour(i, kept.size(), at); end > 0) {
+      for (std::size_t off = i; off <= end; ++off) kept[off]->detour = true;
+    }
     if (series::falls_below_zero(before.last, after.first)) after.stray = true;
     const double earlier = i > 1 ? kept[i - 2]->last : before.last,
                  later = i + 1 < kept.size() ? kept[i + 1]->first : after.first;
@@ -291,7 +302,7 @@ void join_neighbours(std::span<const series::Rollup> rollups, std::vector<series
         {{each.times, each.first.number(), each.last.number(), each.single, each.steady}});
   mark_strays(ends, 2);
   const auto alone = [&ends](std::size_t i) {
-    return ends[i].single && (ends[i].stray || ends[i].jump || ends[i].edge);
+    return ends[i].single && (ends[i].stray || ends[i].detour || ends[i].jump || ends[i].edge);
   };
   const std::vector<bool> changes = find_changes(rollups);
   const std::vector<bool> silences = find_silences(rollups.size(), [&rollups](std::size_t i) {
@@ -338,8 +349,14 @@ std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values, serie
     };
     // Many jumps in one hour are the ticks of a coarse counter, and no exchanges.
     const bool few = are_few(&CounterEnds::stray), few_jumps = are_few(&CounterEnds::jump);
+    // A counter that makes detours all the time restarts, so its rollups know their increase.
+    const bool few_detours =
+        noisy ? few
+              : std::ranges::count_if(hour, &CounterEnds::detour) <= 18 + std::ssize(hour) / 8;
+    const auto is_stray = [&](std::size_t i) { return ends[i].stray || (noisy && ends[i].detour); };
     const auto alone = [&](std::size_t i) {
-      return ends[i].edge || (few && ends[i].stray) || (few_jumps && ends[i].jump);
+      return ends[i].edge || (few && ends[i].stray) || (few_jumps && ends[i].jump) ||
+             (few_detours && ends[i].detour);
     };
     const bool states = detail == series::Detail::moments &&
                         is_hour_of_states(std::span(values).subspan(begin, stop - begin));
@@ -348,9 +365,9 @@ std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values, serie
              (!states || values[i].value.number() == values[i - 1].value.number());
     };
     for (std::size_t end = begin + 1; begin < stop; begin = end++) {
-      bool stray = ends[begin].stray;
+      bool stray = is_stray(begin);
       while (end < stop && !alone(begin) && !alone(end) && continues(end))
-        stray = ends[end++].stray || stray;
+        stray = is_stray(end++) || stray;
       out.push_back(run_of(std::span(values).subspan(begin, end - begin), detail));
       if (stray && !out.back().single) out.back().resets = -1;
     }

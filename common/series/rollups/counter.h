@@ -94,4 +94,23 @@ std::size_t end_of_excursion(std::size_t begin, std::size_t size, At at) {
   return returns ? end : 0;
 }
 
+// In a *detour*, a few values are far off, and need not be equal. Each is a stretch of its own.
+inline constexpr std::size_t kDetourValuesMax = 5;
+
+// As end_of_excursion(), for a detour that is no excursion.
+template <typename At>
+std::size_t end_of_detour(std::size_t begin, std::size_t size, At at) {
+  const CounterStretch& level = at(begin - 1);
+  std::size_t end = begin;
+  while (end < size && end - begin < kDetourValuesMax && at(end).single &&
+         is_far_off(level.last, at(end).first))
+    ++end;
+  if (end == begin || end == size) return 0;
+  const CounterStretch& back = at(end);
+  const bool returns = is_back(level.last, back.first) &&
+                       is_far_off(back.first, at(end - 1).first) &&
+                       back.times.first - level.times.last <= kDropoutMicrosMax;
+  return returns && end_of_excursion(begin, size, at) == 0 ? end : 0;
+}
+
 }  // namespace dunlin::series

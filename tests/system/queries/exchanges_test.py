@@ -35,6 +35,8 @@ def test_the_owner_marks_an_exchange_and_takes_it_back(rig):
     used("meter", [56, 26, 5])
 
     gate.dunlin(*command, "--yes")
+    shown = json.loads(gate.dunlin(*command, "--dry-run", "--json"))
+    same("next step", (shown["old_value"], shown["new_value"]), (105, 125))
     gate.dunlin("reading", "exchange", "meter", "kwh", "--tag", "place=shed", "--consumption", "--yes")
     used("meter", [6, 26, 10005])
     write("meter", [857, 858], 8)

@@ -57,6 +57,19 @@ def excursions(times, values):
                 yield n, end
 
 
+def detours(times, values, away):
+    """Yields the places at which up to five values are far off, unless they are one of the excursions `away`."""
+    end = 0
+    for n in range(1, len(values)):
+        level = values[n - 1]
+        m = next((m for m in range(n, min(n + 6, len(values))) if not is_far_off(level, values[m])), n)
+        back = values[m]
+        if (end < n < m and n not in away and abs(back - level) <= level / 10 and (back != level or level >= 3)
+                and is_far_off(back, values[m - 1]) and times[m] - times[n - 1] <= 3 * DAY):
+            end = m
+            yield n, end
+
+
 def totals_of_counter(series):
     """Returns how much a counter has counted up to each accepted value. It must span under a week."""
     times, values, later = zip(*without_outliers(series))
@@ -68,9 +81,18 @@ def totals_of_counter(series):
         usual[n] = 0 if is_reset(values[n - 1], values[n]) else abs(steps[n])
     for n in [*away, *away.values()]:
         usual[n] = 0
+    short, lost = dict(detours(times, values, away)), {}
+    calm = [0 if any(n <= m <= end for n, end in short.items()) else step for m, step in enumerate(usual)]
+    for n, end in short.items():
+        length, others = times[end] - times[n - 1], len(short) - 1 + sum(not n <= m <= end for m in away)
+        brief = length <= HOUR and 10 * length * others < times[-1] - times[0] - length
+        if sum(calm[:n]) < values[n - 1] / 2 and (others <= 2 or brief):
+            lost |= dict.fromkeys(range(n, end), 0) | {end: values[end] - values[n - 1]}
+            usual[n:end + 1] = calm[n:end + 1]
     dropouts = {n: end for n, end in away.items() if times[end] - times[n - 1] <= HOUR or (
         sum(usual[:n]) < values[n - 1] / 2 and (sum(usual[:n]) > 0 or sum(usual[end:]) > 0 or len(away) == 1))}
     mended = dict.fromkeys(dropouts, 0) | {end: values[end] - values[n - 1] for n, end in dropouts.items()}
+    mended |= lost
     for n in large - mended.keys():
         size, pause = abs(steps[n]), times[n] - times[n - 1]
         if n < 2 or later[n] is None or 100 * max(abs(values[n - 1] - values[n - 2]), abs(later[n] - values[n])) > size:

@@ -28,6 +28,21 @@ TEST(CounterCourse, FindsTheExpiredHourOfAnExchangeAndPassesOverADropout) {
   EXPECT_EQ(course.largest_step(true).value_or(CounterStep()).amount, 8130);
 }
 
+TEST(CounterCourse, RollupsKeepTheValuesOfADetour) {
+  CounterCourse course(kAllTimes);
+  for (const Rollup& each : rollups_of_a_day([](std::int64_t minute) {
+         return (8000 + minute) * (minute >= 100 && minute < 105 ? 10 : 1);
+       }))
+    course.add(each);
+  course.finish();
+  const auto amount_until = [&course](std::int64_t minute, double from, double to) {
+    return course.amount_in_dropout({{(minute - 1) * 60'000'000, minute * 60'000'000}, from, to});
+  };
+  EXPECT_EQ(amount_until(100, 8099, 81000), 0.0);
+  EXPECT_EQ(amount_until(102, 81010, 81020), 0.0);
+  EXPECT_EQ(amount_until(105, 81040, 8105), 6.0);
+}
+
 TEST(CounterCourse, PowerThatSwitchesKeepsOneRollupForEachHour) {
   const auto heater = [](std::int64_t minute) { return minute % 20 < 8 ? 2000 : 0; };
   EXPECT_LT(rollups_of_a_day(heater).size(), 24U + 20);
