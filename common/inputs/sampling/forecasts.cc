@@ -1,5 +1,7 @@
 #include "common/inputs/sampling/forecasts.h"
 
+#include <map>
+
 #include "common/base/time/dated_ahead.h"
 #include "common/core/log/points.h"
 #include "common/inputs/sampling/row_hashes.h"
@@ -23,7 +25,7 @@ bool is_planned_time(UtcMicros time, const ingest::Stamp& now) {
 struct SeriesRows {
   TimeSpan times;
   bool has_events = false;  // two of them have the same time and fields, and neither is a revision
-  bool is_forecast = false;
+  bool is_forecast = false, is_list = false;
 };
 
 std::unordered_map<std::uint64_t, SeriesRows> rows_by_series(const RowHashes& hashes,
@@ -42,6 +44,17 @@ std::unordered_map<std::uint64_t, SeriesRows> rows_by_series(const RowHashes& ha
   return all;
 }
 
+// Returns for each row whether another one has the same series and time.
+std::vector<bool> rows_that_share_a_time(const RowHashes& hashes, const Rows& rows) {
+  std::vector<bool> shares(rows.size());
+  std::map<std::pair<std::uint64_t, UtcMicros>, std::size_t> first_rows;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    const auto [first, is_new] = first_rows.try_emplace({hashes.series(row), rows.time(row)}, row);
+    if (!is_new) shares[first->second] = shares[row] = true;
+  }
+  return shares;
+}
+
 }  // namespace
 
 std::optional<StreamSchema> Forecasts::mark(const StreamSchema& schema, Rows& rows,
@@ -52,15 +65,19 @@ std::optional<StreamSchema> Forecasts::mark(const StreamSchema& schema, Rows& ro
   const auto is_reserved = [](const Field& field) {
     return field.name == kDatabaseTag || field.name == kNanosField;
   };
-  if ((ends_.empty() && std::ranges::max(rows.times()) <= ahead) ||
+  if ((!polls_documents_ && ends_.empty() && std::ranges::max(rows.times()) <= ahead) ||
       std::ranges::any_of(schema.fields, is_reserved))
     return std::nullopt;
 
   const RowHashes hashes(schema, rows);
   auto by_series = rows_by_series(hashes, rows, now);
+  if (lists_.size() >= kForecastSeriesMax) lists_.clear();
   bool found = false;
   for (auto& [hash, series] : by_series) {
     const UtcMicros end = series.times.last;
+    if (polls_documents_ && series.times.first < end) lists_.insert(hash);
+    series.is_list = lists_.contains(hash);
+    found = found || series.is_list;
     const auto known = ends_.find(hash);
     const bool revises =
         known != ends_.end() && (end == known->second || (end > ahead && end < known->second));
@@ -75,11 +92,15 @@ std::optional<StreamSchema> Forecasts::mark(const StreamSchema& schema, Rows& ro
   }
   if (!found) return std::nullopt;
 
+  const std::vector<bool> is_event =
+      polls_documents_ ? rows_that_share_a_time(hashes, rows) : std::vector<bool>();
   Rows marked(rows.fields() + 1);
   for (std::size_t row = 0; row < rows.size(); ++row) {
     marked.begin_row(rows.time(row));
     for (std::size_t i = 0; i < rows.fields(); ++i) marked.add_cell(rows, rows.cell(row, i));
-    by_series[hashes.series(row)].is_forecast ? marked.add_integer(0) : marked.add_missing();
+    const SeriesRows& series = by_series[hashes.series(row)];
+    const bool is_point = series.is_forecast || (series.is_list && !is_event[row]);
+    is_point ? marked.add_integer(0) : marked.add_missing();
     if (!rows.source().empty()) marked.reached(rows.source(), rows.reached(row));
   }
   rows = std::move(marked);

@@ -2,6 +2,7 @@
 
 #include <optional>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "common/ingest/batch_sink.h"
 
@@ -13,14 +14,22 @@ namespace dunlin::inputs {
 // The rows of a series in a batch are a forecast if they reach ahead, and a live sensor with a
 // wrong clock cannot explain that (time/dated_ahead.h). Such a sensor may have two events at one
 // time.
+//
+// A polled document that lists a series at several times may revise past ones, too. So these rows
+// count as forecasts, unless two of them have the same time.
 class Forecasts {
  public:
+  // `polls_documents` says that each batch is from one answer of a source that is asked repeatedly.
+  explicit Forecasts(bool polls_documents) : polls_documents_(polls_documents) {}
+
   // Returns nothing if the batch has no forecast. Otherwise adds the field `_ns` to `rows`, and
   // returns their new schema.
   std::optional<StreamSchema> mark(const StreamSchema& schema, Rows& rows,
                                    const ingest::Stamp& now);
 
  private:
+  const bool polls_documents_;
+  std::unordered_set<std::uint64_t> lists_;  // the series that a document had at several times
   std::unordered_map<std::uint64_t, UtcMicros> ends_;  // of the forecasts so far, by series
   UtcMicros last_end_ = 0;                             // the latest of them
 };

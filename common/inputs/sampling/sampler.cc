@@ -196,6 +196,7 @@ class Sampler::Runner final : public InputSink {
         input_(std::move(input.input)),
         gate_(gate),
         books_(std::move(books)),
+        forecasts_(type_ == "http_poller"),
         repeats_(node_stamp(),
                  type_ == "http_poller" || (input.interval > Duration() && !reads_file())),
         first_within_(std::max(kFirstReadingWithin, sleep_max_)) {

@@ -97,6 +97,19 @@ TEST_F(RepeatedMessages, APolledStateCountsOnce) {
   EXPECT_EQ(values(), "1 2 2");
 }
 
+TEST_F(RepeatedMessages, APolledListRevisesItsPast) {
+  send({{{-120, 1}, {-60, 2}}, {{-120, 1}, {-60, 3}}, {{-60, 4}}}, "http_poller");
+  EXPECT_EQ(values(), "1 4");
+  send({{{-120, 5}, {-60, 2}}}, "http_poller");
+  EXPECT_EQ(values(), "5 2");
+}
+
+TEST_F(RepeatedMessages, EventsOfOneTimeInAPolledListAllCount) {
+  const std::vector<Value> later{{-9, 1}, {-8, 4}, {-9, 3}};
+  send({{{-9, 1}, {-8, 2}}, later, later}, "http_poller");
+  EXPECT_EQ(values(), "1 3 4");
+}
+
 TEST_F(RepeatedMessages, ARevisionReplacesAForecastInItsSeries) {
   send({{{-120, 1}}});
   const std::vector<Value> first{{-60, 2}, {120, 3}, {180, 4}},
