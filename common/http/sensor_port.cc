@@ -19,15 +19,16 @@ Response refuse_sensor(const SensorPort& port, const Request& request, int statu
   return plain_problem(status, text);
 }
 
+std::string bare_path(const std::string& path) {
+  return path.substr(0, path.find_last_not_of('/') + 1);
+}
+
 std::optional<Response> check_sensor(const SensorPort& port, const Request& request) {
-  const auto bare = [](const std::string& path) {
-    return path.substr(0, path.find_last_not_of('/') + 1);
-  };
   if (!port.allow.contains(request.client_address))
     return refuse_sensor(port, request, 403, "is refused, because `allow` lacks that address");
   if (is_forwarded(request) || is_from_browser(request))
     return refuse_sensor(port, request, 403, "is refused, because a proxy or a browser sent it");
-  if (!port.path.empty() && bare(request.path) != bare(port.path))
+  if (!port.path.empty() && bare_path(request.path) != bare_path(port.path))
     return refuse_sensor(port, request, 404, "has another path than `path` says");
   return std::nullopt;
 }
@@ -41,7 +42,8 @@ Response answer_sensor(const SensorPort& port, const Request& request) {
   char address[INET6_ADDRSTRLEN] = "";
   ::inet_ntop(request.client_address.size() == sizeof(in6_addr) ? AF_INET6 : AF_INET,
               request.client_address.data(), address, sizeof address);
-  const Result<void> taken = port.take({address_text(request), address}, message);
+  const Result<void> taken =
+      port.take({address_text(request), address, bare_path(request.path)}, message);
   // Stations that speak the protocol of Weather Underground look for this word.
   return taken.ok() ? Response{200, "text/plain", "success\n"} : problem(taken.error());
 }

@@ -20,6 +20,7 @@ struct SensorPort {
   struct Sender {
     std::string text;     // for people
     std::string address;  // the whole IP address
+    std::string path;     // of the request, without its query and without slashes at the end
   };
   // Takes the body of a request, or else its query. The sender gets the error. Runs on one thread.
   std::function<Result<void>(const Sender& sender, std::string_view message)> take = {};

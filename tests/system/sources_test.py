@@ -74,6 +74,9 @@ def test_senders_and_files_share_a_series_only_if_asked(rig):
     rig.await_port(port)
     assert Client(port, source="127.0.0.3").status_of("/", {"t": 23}) == 200
     await_rows(rig, node, "SELECT t FROM http('latest') ORDER BY t", [[-18], [23]])
+    for path, value in ("/cellar", 11), ("/cellar/?try=2", 12):
+        assert Client(port, source="127.0.0.3").status_of(path, {"t": value}) == 200
+    await_rows(rig, node, "SELECT t FROM http WHERE sender = 'cellar' ORDER BY t", [[11], [12]])
 
 
 def test_outside_utc_the_status_asks_for_the_zone(rig):

@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <fstream>
 #include <iomanip>
+#include <set>
 #include <sstream>
 #include <utility>
 
@@ -118,8 +119,12 @@ const FileSources::File& FileSources::outline_of(const std::string& path) {
     const UtcMicros time = reading.time_us.value_or(written);
     // Files of one source overlap if they have forecasts, or the times of a clock that is not set.
     if (time > written + kUtcDay / 24 || time < kClockSetAfter) return;
-    for (const NamedValue& value : reading.values)
-      file.fields.insert(stable_hash(value.field.name, stable_hash(reading.stream)));
+    for (const NamedValue& value : reading.values) {
+      if (value.cell.kind == Cell::Kind::missing) continue;
+      const std::uint64_t field = stable_hash(value.field.name, stable_hash(reading.stream));
+      const ValueRange number = ValueRange::of(value);
+      file.fields.try_emplace(field, number).first->second.extend(number);
+    }
     if (!reading.time_us) return;
     if (!std::exchange(file.timed, true)) {
       file.first = file.last = time;
@@ -133,14 +138,28 @@ const FileSources::File& FileSources::outline_of(const std::string& path) {
   return file;
 }
 
-// Returns whether two files have different values of one field for the same period.
+// Returns whether a file begins just after the other, but with values far from all of its values.
+// A constant field proves nothing, because it may be a state or a setting.
+bool FileSources::breaks_off(const File& earlier, const File& later) {
+  if (!earlier.timed || !later.timed || later.first > earlier.last + 3 * earlier.step) return false;
+  return std::ranges::any_of(earlier.fields, [&](const auto& each) {
+    const auto found = later.fields.find(each.first);
+    if (found == later.fields.end()) return false;
+    const ValueRange &before = each.second, &after = found->second;
+    return before.low < before.high && after.low < after.high && !before.is_near(after) &&
+           !after.is_near(before);
+  });
+}
+
+// Returns whether two files have different values of one field for the same period, or nearly so.
 bool FileSources::are_rivals(const std::string& a, const std::string& b) {
   const File &of_a = outline_of(a), &of_b = outline_of(b);
   const bool a_leads = of_a.first <= of_b.first;
   const File &earlier = a_leads ? of_a : of_b, &later = a_leads ? of_b : of_a;
   // A logger's clock may step back between two files, and it may finish a file late.
-  if (later.first > earlier.last - earlier.step) return false;
-  const auto is_shared = [&](std::uint64_t field) { return later.fields.contains(field); };
+  if (later.first > earlier.last - earlier.step)
+    return letters_of_path(of_a.name) != letters_of_path(of_b.name) && breaks_off(earlier, later);
+  const auto is_shared = [&](const auto& field) { return later.fields.contains(field.first); };
   if (std::ranges::none_of(earlier.fields, is_shared)) return false;
   if (!earlier.timed || !later.timed)
     return later.first < earlier.last && letters_of_path(a) != letters_of_path(b);
@@ -168,7 +187,8 @@ bool FileSources::is_taken(const Source& source, const std::string& path, UtcMic
 
 // Returns the tag of the most similar name that differs only in digits. Without such a name, the
 // file continues the only logger, or else belongs to a further one.
-std::string FileSources::likeliest_tag(const std::string& name) const {
+std::string FileSources::likeliest_tag(const std::string& path) const {
+  const std::string name = without_dates(path);
   const auto has_tag = [](const auto& each) { return !each.second.tag.empty(); };
   if (std::ranges::none_of(sources_, has_tag)) return "";
   const std::string letters = letters_of_path(name);
@@ -180,16 +200,20 @@ std::string FileSources::likeliest_tag(const std::string& name) const {
     most = common;
     tag = source.tag;
   }
-  return tag ? *tag : free_tag(name);
+  return tag ? *tag : free_tag(path);
 }
 
 // Names a source after its file, or after the folder if the loggers' files have one name.
-std::string FileSources::free_tag(const std::string& name) const {
-  const std::filesystem::path path = name;
+std::string FileSources::free_tag(const std::string& path) const {
+  const std::filesystem::path name = without_dates(path);
   const bool has_namesake = std::ranges::any_of(sources_, [&](const auto& each) {
-    return each.first != name && std::filesystem::path(each.first).filename() == path.filename();
+    return each.first != name.string() &&
+           std::filesystem::path(each.first).filename() == name.filename();
   });
-  std::string wanted = stream_name_from((has_namesake ? path.parent_path() : path).stem().string());
+  // A name that is only a date may be a serial number.
+  const std::filesystem::path own =
+      name.filename().string().starts_with('.') ? path : name.string();
+  std::string wanted = stream_name_from((has_namesake ? name.parent_path() : own).stem().string());
   wanted.erase(wanted.find_last_not_of("-_.") + 1);
   wanted.erase(0, wanted.find_first_not_of("-_."));
   if (wanted.empty()) wanted = "file";
@@ -205,11 +229,11 @@ std::string FileSources::tag_of(const std::string& path) {
   const std::string name = without_dates(path);
   const auto known = sources_.find(name);
   const bool is_new = known == sources_.end();
-  Source source = is_new ? Source{next_rank_++, likeliest_tag(name)} : known->second;
+  Source source = is_new ? Source{next_rank_++, likeliest_tag(path)} : known->second;
   // Two loggers that write now may overlap only after further rows.
   const bool taken = is_taken(source, path, is_new ? 0 : utc_now() - kUtcDay);
   if (stop_.stop_requested()) return source.tag;  // the files were not read to their ends
-  if (taken) source.tag = free_tag(name);
+  if (taken) source.tag = free_tag(path);
   sources_[name] = source;
   changed_ = changed_ || is_new || taken;
   if (!source.tag.empty()) save();

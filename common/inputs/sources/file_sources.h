@@ -2,17 +2,17 @@
 
 #include <cstdint>
 #include <map>
-#include <set>
 #include <stop_token>
 #include <string>
 #include <vector>
 
 #include "common/inputs/intake.h"
+#include "common/inputs/sources/value_range.h"
 
 namespace dunlin::inputs {
 
 // Tells the loggers apart whose files match one pattern. Files are one source if their names differ
-// only in a date, or if they follow each other in time. For one thread.
+// only in a date, or if one continues the times and values of the other. For one thread.
 class FileSources {
  public:
   // Reads what an earlier run of the input has saved. `format` must outlive this object.
@@ -38,18 +38,19 @@ class FileSources {
     std::int64_t size = -1;
     UtcMicros seen = 0;  // when it was last written, as of the first look at it
     UtcMicros first = 0, last = 0;
-    std::int64_t step = 0;        // between its two newest times
-    std::uint64_t first_row = 0;  // a hash
-    std::set<std::uint64_t> fields = {};
+    std::int64_t step = 0;                            // between its two newest times
+    std::uint64_t first_row = 0;                      // a hash
+    std::map<std::uint64_t, ValueRange> fields = {};  // by a hash of stream and name
     bool timed = false;
   };
 
   const File& outline_of(const std::string& path);
+  static bool breaks_off(const File& earlier, const File& later);
   bool are_rivals(const std::string& a, const std::string& b);
   // Returns whether an older source has the tag of `source` and a rival of `path`.
   bool is_taken(const Source& source, const std::string& path, UtcMicros written_since);
-  std::string likeliest_tag(const std::string& name) const;
-  std::string free_tag(const std::string& name) const;
+  std::string likeliest_tag(const std::string& path) const;
+  std::string free_tag(const std::string& path) const;
   void save();
 
   const std::string path_;

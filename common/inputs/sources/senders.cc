@@ -1,7 +1,6 @@
 #include "common/inputs/sources/senders.h"
 
 #include <algorithm>
-#include <cmath>
 #include <fstream>
 #include <iomanip>
 #include <sstream>
@@ -9,6 +8,7 @@
 
 #include "common/base/telemetry/log.h"
 #include "common/base/time/wall_clock.h"
+#include "common/formats/text.h"
 #include "common/inputs/sources/stable_hash.h"
 #include "common/security/private_file.h"
 
@@ -48,10 +48,7 @@ bool Senders::Sender::shares_field(const Sender& other) const {
 bool Senders::Sender::resembles(const Sender& other) const {
   const auto is_near = [&](const auto& each) {
     const auto theirs = other.fields.find(each.first);
-    if (theirs == other.fields.end()) return true;
-    const auto [low, high] = each.second;
-    const double margin = std::max({high - low, std::fabs(low) / 4, std::fabs(high) / 4, 1.0});
-    return theirs->second.high >= low - margin && theirs->second.low <= high + margin;
+    return theirs == other.fields.end() || each.second.is_near(theirs->second);
   };
   return shares_field(other) && std::ranges::all_of(fields, is_near);
 }
@@ -63,12 +60,8 @@ void Senders::Sender::note(const Reading& reading, UtcMicros now) {
     if (cell.kind == Cell::Kind::missing ||
         (fields.size() >= kSenderFieldsMax && !fields.contains(name)))
       continue;
-    double number = cell.kind == Cell::Kind::real && std::isfinite(cell.real) ? cell.real : 0;
-    if (cell.kind == Cell::Kind::integer)
-      number =
-          static_cast<double>(cell.integer) / std::pow(10.0, cell.decimals + value.field.decimals);
-    Range& range = fields.try_emplace(name, Range{number, number}).first->second;
-    range = {std::min(range.low, number), std::max(range.high, number)};
+    const ValueRange number = ValueRange::of(value);
+    fields.try_emplace(name, number).first->second.extend(number);
   }
   if (messages > 0 && now == last) return;  // a further reading of the same message
   pause = std::max(now - last, pause / 2);
@@ -86,11 +79,11 @@ Senders::Senders(const InputSink::Home& home, FindMac find_mac)
   std::size_t fields = 0;
   for (Sender each; file >> std::quoted(stream) >> std::quoted(each.address) >>
                     std::quoted(each.mac) >> std::quoted(each.tag) >> std::quoted(each.former) >>
-                    each.first >> each.last >> each.pause >> each.messages >> fields;
+                    each.path >> each.first >> each.last >> each.pause >> each.messages >> fields;
        ++count_) {
     each.fields.clear();
     std::uint64_t name = 0;
-    for (Range range; fields-- > 0 && file >> name >> range.low >> range.high;)
+    for (ValueRange range; fields-- > 0 && file >> name >> range.low >> range.high;)
       each.fields[name] = range;
     streams_[stream].push_back(each);
   }
@@ -103,8 +96,8 @@ void Senders::save() {
     for (const Sender& each : list) {
       for (const std::string* part : {&stream, &each.address, &each.mac, &each.tag, &each.former})
         text << std::quoted(*part) << ' ';
-      text << each.first << ' ' << each.last << ' ' << each.pause << ' ' << each.messages << ' '
-           << each.fields.size();
+      text << each.path << ' ' << each.first << ' ' << each.last << ' ' << each.pause << ' '
+           << each.messages << ' ' << each.fields.size();
       for (const auto& [name, range] : each.fields)
         text << ' ' << name << ' ' << range.low << ' ' << range.high;
       text << '\n';
@@ -114,17 +107,19 @@ void Senders::save() {
   if (!saved.ok()) telemetry::warn("inputs_not_stored", {{"error", saved.error().message()}});
 }
 
-std::string Senders::free_tag(const List& list, const std::string& address) {
-  std::string tag = address;
+std::string Senders::free_tag(const List& list, const std::string& wanted) {
+  std::string tag = wanted;
   for (int n = 2; std::ranges::count(list, tag, &Sender::tag) > 0; ++n)
-    tag = address + "-" + std::to_string(n);
+    tag = wanted + "-" + std::to_string(n);
   return tag;
 }
 
 // Returns the position of the sender in the list, or the list's size if there is no room for it.
-std::size_t Senders::find_or_add(List& list, const std::string& address, UtcMicros now) {
+std::size_t Senders::find_or_add(List& list, const std::string& address, std::uint64_t path,
+                                 UtcMicros now) {
   const auto position = [&](const auto& fits) {
-    return static_cast<std::size_t>(std::ranges::find_if(list, fits) - list.begin());
+    const auto is_it = [&](const Sender& each) { return each.path == path && fits(each); };
+    return static_cast<std::size_t>(std::ranges::find_if(list, is_it) - list.begin());
   };
   std::size_t at = position([&](const Sender& each) {
     return each.address == address && now >= each.last && now - each.last < kAddressHandoverMin;
@@ -144,7 +139,7 @@ std::size_t Senders::find_or_add(List& list, const std::string& address, UtcMicr
   ++count_;
   at = position([&](const Sender& each) { return each.former == address && may_be(each); });
   if (at == list.size()) {
-    list.push_back({.address = address, .mac = mac, .first = now, .last = now});
+    list.push_back({.address = address, .mac = mac, .path = path, .first = now, .last = now});
     return at;
   }
   // The sender has not moved after all. It takes its series back from the other address.
@@ -162,7 +157,7 @@ std::size_t Senders::find_or_add(List& list, const std::string& address, UtcMicr
 Senders::Sender* Senders::predecessor(List& list, const Sender& newcomer, UtcMicros now) {
   std::vector<Sender*> by_mac, by_values;
   for (Sender& each : list) {
-    if (&each == &newcomer || each.last >= newcomer.first) continue;
+    if (&each == &newcomer || each.path != newcomer.path || each.last >= newcomer.first) continue;
     const bool has_macs = !each.mac.empty() && !newcomer.mac.empty();
     // A Wi-Fi repeater gives its own MAC address to all its clients, so that is no proof.
     if (has_macs && each.mac == newcomer.mac) {
@@ -176,13 +171,15 @@ Senders::Sender* Senders::predecessor(List& list, const Sender& newcomer, UtcMic
 }
 
 Result<void> Senders::separate(SelfDefiningStreams& streams, const std::string& from,
-                               UtcMicros arrival, const std::function<Result<void>()>& add) {
+                               UtcMicros arrival, const std::function<Result<void>()>& add,
+                               const std::string& path) {
   if (joins_) return add();
   // A socket for IPv6 also receives from IPv4, and "localhost" may mean either.
   const std::string address =
       from == "::1" ? "127.0.0.1" : from.substr(from.starts_with("::ffff:") ? 7 : 0);
   streams.keep_if([&](Reading& reading) {
-    if (!reading.has_tags()) add_tag(reading, address, arrival);  // tags already name the sensor
+    // Tags already name the sensor.
+    if (!reading.has_tags()) add_tag(reading, address, path, arrival);
     return true;
   });
   Result<void> added = add();
@@ -191,10 +188,11 @@ Result<void> Senders::separate(SelfDefiningStreams& streams, const std::string& 
   return added;
 }
 
-void Senders::add_tag(Reading& reading, const std::string& address, UtcMicros arrival) {
+void Senders::add_tag(Reading& reading, const std::string& address, const std::string& path,
+                      UtcMicros arrival) {
   if (count_ >= kSendersMax && !streams_.contains(reading.stream)) return;
   List& list = streams_[reading.stream];
-  const std::size_t at = find_or_add(list, address, arrival);
+  const std::size_t at = find_or_add(list, address, stable_hash(path), arrival);
   std::string tag = address;
   if (at < list.size()) {
     Sender& sender = list[at];
@@ -218,7 +216,11 @@ void Senders::add_tag(Reading& reading, const std::string& address, UtcMicros ar
       changed_ = true;
     } else {
       if (sender.tag.empty() && std::any_of(list.data(), &sender, is_rival)) {
-        sender.tag = free_tag(list, address);
+        const bool needs_path =
+            path.size() > 1 && std::ranges::any_of(list, [&](const Sender& each) {
+              return each.address == address && each.path != sender.path;
+            });
+        sender.tag = free_tag(list, needs_path ? stream_name_from(path.substr(1)) : address);
         changed_ = true;
       }
       tag = sender.tag;

@@ -8,6 +8,7 @@
 
 #include "common/ingest/streams.h"
 #include "common/inputs/input.h"
+#include "common/inputs/sources/value_range.h"
 
 namespace dunlin::inputs {
 
@@ -28,20 +29,19 @@ class Senders {
 
   // Returns the result of `add`, which adds one message from the IP address `from` to `streams`.
   // Gives its readings the tag if they need it, and replaces the streams' keep_if() for that.
+  // Messages to different paths have different senders.
   Result<void> separate(SelfDefiningStreams& streams, const std::string& from, UtcMicros arrival,
-                        const std::function<Result<void>()>& add);
+                        const std::function<Result<void>()>& add, const std::string& path = "");
 
  private:
-  struct Range {
-    double low = 0, high = 0;
-  };
   struct Sender {
     std::string address, mac, tag;
+    std::uint64_t path = 0;         // a hash
     std::string former = {};        // its previous address, for a day after a move
     UtcMicros first = 0, last = 0;  // the messages from its present address
     std::int64_t pause = 0;         // its usual one, or 0 before the second message
     std::int64_t messages = 0;
-    std::map<std::uint64_t, Range> fields = {};  // by a hash of the name; all 0 unless numbers
+    std::map<std::uint64_t, ValueRange> fields = {};  // by a hash of the name; all 0 unless numbers
 
     bool is_due(UtcMicros now) const;
     bool shares_field(const Sender& other) const;
@@ -51,10 +51,12 @@ class Senders {
   using List = std::vector<Sender>;
 
   void save();
-  void add_tag(Reading& reading, const std::string& address, UtcMicros arrival);
-  std::size_t find_or_add(List& list, const std::string& address, UtcMicros now);
+  void add_tag(Reading& reading, const std::string& address, const std::string& path,
+               UtcMicros arrival);
+  std::size_t find_or_add(List& list, const std::string& address, std::uint64_t path,
+                          UtcMicros now);
   static Sender* predecessor(List& list, const Sender& newcomer, UtcMicros now);
-  static std::string free_tag(const List& list, const std::string& address);
+  static std::string free_tag(const List& list, const std::string& wanted);
 
   const std::string path_;
   const bool joins_;

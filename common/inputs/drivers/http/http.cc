@@ -64,17 +64,18 @@ class HttpInput final : public Input {
                     Senders& senders, SelfDefiningStreams& streams, InputSink& sink) {
     Intake intake(format_, "a request from " + sender.text, streams, sink);
     const Stamp arrival = sink.now();
+    const std::string source = sender.address + sender.path;
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
-      return recent_.note({sender.address, message, arrival.time_us}, timed) !=
+      return recent_.note({source, message, arrival.time_us}, timed) !=
              RecentMessages::Kind::redelivered;
     });
     const auto add = [&] { return intake.take_message(message, arrival, station_tags(message)); };
-    DUNLIN_TRY(senders.separate(streams, sender.address, arrival.time_us, add));
+    DUNLIN_TRY(senders.separate(streams, sender.address, arrival.time_us, add, sender.path));
     DUNLIN_TRY(streams.flush(sink));
     std::optional<Error> refusal = streams.take_refusal();
     if (!refusal) return intake.parsed().ok() ? intake.fitted() : intake.parsed();
     // The sender has the only copy of these readings, and may try again.
-    recent_.forget({sender.address, message});
+    recent_.forget({source, message});
     if (refusal->code == Errc::io) refusal->code = Errc::backpressure;  // the database reopens
     return *refusal;
   }

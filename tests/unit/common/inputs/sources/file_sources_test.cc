@@ -14,7 +14,8 @@ class FileSourcesTest : public ::testing::Test {
                   const std::string& field = "t") {
     std::string text = "time," + field + "\n";
     for (int hour = hours.first; hour <= hours.second; ++hour)
-      text += std::to_string(1'700'000'000 + hour * 3600) + "," + std::to_string(value) + "\n";
+      text += std::to_string(1'700'000'000 + hour * 3600) + "," + std::to_string(value) +
+              (varies_ && hour % 2 == 1 ? ".5\n" : "\n");
     paths_.push_back(dir_.write(name, text));
     Result<config::Document> keys = config::Document::parse("", "test.toml", {});
     const InputFormat format =
@@ -26,6 +27,7 @@ class FileSourcesTest : public ::testing::Test {
 
   test::TempDir dir_;
   std::vector<std::string> paths_;
+  bool varies_ = false;
 };
 
 TEST_F(FileSourcesTest, TwoLoggersStayApartOnLaterDays) {
@@ -48,6 +50,24 @@ TEST_F(FileSourcesTest, OneLoggerMayNameItsFilesAsItLikes) {
   EXPECT_EQ(add("february.csv", {9, 19}, 2), "");
   EXPECT_EQ(add("export.csv", {15, 29}, 2), "");  // repeats rows
   EXPECT_EQ(add("humidity.csv", {0, 29}, 50, "h"), "");
+}
+
+TEST_F(FileSourcesTest, AFileThatFollowsWithFarValuesIsOfAnotherLogger) {
+  varies_ = true;
+  EXPECT_EQ(add("freezer.csv", {0, 9}, -18), "");
+  EXPECT_EQ(add("kitchen.csv", {10, 19}, 22), "kitchen");
+}
+
+TEST_F(FileSourcesTest, TheValuesOfOneLoggerMayDrift) {
+  varies_ = true;
+  EXPECT_EQ(add("january.csv", {0, 9}, 4), "");
+  EXPECT_EQ(add("february.csv", {10, 19}, 5), "");
+  EXPECT_EQ(add("july.csv", {100, 109}, 25), "");
+}
+
+TEST_F(FileSourcesTest, ASerialNumberMayLookLikeADate) {
+  EXPECT_EQ(add("10810523.csv", {0, 9}, -18), "");
+  EXPECT_EQ(add("20110512.csv", {0, 9}, 22), "20110512");
 }
 
 TEST_F(FileSourcesTest, DatedFilesMayReviseEachOther) {

@@ -26,7 +26,7 @@ class SendersTest : public ::testing::Test {
     if (!id.empty()) reading.add_tag("id", id);
     reading.add_real(field, value);
     const auto add = [&] { return streams_.add(reading, {now, false}, sink_); };
-    EXPECT_TRUE(senders_.value().separate(streams_, from, now, add).ok() &&
+    EXPECT_TRUE(senders_.value().separate(streams_, from, now, add, path_).ok() &&
                 streams_.flush(sink_).ok());
     const test::FakeSink::Batch batch = sink_.batches().back();
     return tags_text(tags_of(batch.schema.fields, batch.rows, 0));
@@ -36,6 +36,7 @@ class SendersTest : public ::testing::Test {
   test::FakeSink sink_;
   SelfDefiningStreams streams_;
   std::map<std::string, std::string> macs_;
+  std::string path_;
   std::optional<Senders> senders_;
 };
 
@@ -45,6 +46,18 @@ TEST_F(SendersTest, ASecondSenderGetsATagThatSurvivesARestart) {
   restart();
   EXPECT_EQ(send(5, "b", 21), "sender=b");
   EXPECT_EQ(send(5.1, "a", 21), "");
+}
+
+TEST_F(SendersTest, EachPathIsASenderOfItsOwn) {
+  macs_ = {{"a", "hub"}, {"b", "hub"}};
+  for (const double minute : {0, 100, 200}) {
+    const std::string address = minute < 200 ? "a" : "b";
+    path_ = "/hall";
+    EXPECT_EQ(send(minute, address, 21), "");
+    path_ = "/kitchen";
+    EXPECT_EQ(send(minute + 0.001, address, 22), "sender=kitchen");
+    restart();
+  }
 }
 
 TEST_F(SendersTest, OtherFieldsAndOwnTagsNeedNoTag) {
