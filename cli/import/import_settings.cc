@@ -9,6 +9,7 @@
 #include "cli/import/input_file.h"
 #include "cli/import/json_file.h"
 #include "common/base/os/files.h"
+#include "common/base/text/text.h"
 #include "common/core/log/points.h"
 #include "common/formats/csv_survey.h"
 
@@ -93,6 +94,18 @@ Result<void> add_tags_of_export(ImportOptions& wanted, const std::vector<std::st
   return {};
 }
 
+// Makes a tag of the column that tells the sensors of Home Assistant apart, unless an option names
+// it.
+void add_tag_of_entities(ImportOptions& wanted, const std::vector<std::string>& names) {
+  const std::string tag = "entity_id";
+  const auto names_it = [&](const std::string& option) {
+    return lower(option.substr(0, option.find('='))) == tag;
+  };
+  if (std::ranges::count(names, tag) > 0 && std::ranges::none_of(wanted.tags, names_it) &&
+      std::ranges::none_of(wanted.columns, names_it))
+    wanted.tags.push_back(tag);
+}
+
 // Returns the format that fits the survey's example of a time.
 std::string pattern_of(const CsvSurvey& survey, const CsvFormat& format) {
   std::string time = survey.time_example;
@@ -109,7 +122,7 @@ void fill_in_zone(ImportOptions& wanted, const std::optional<formats::StatedZone
   if (wanted.keys.contains("timezone")) return;
   if (stated) {
     if (is_local) found.notes.push_back("zone: " + stated->name + ", as the file states");
-    if (wanted.format != "csv" && stated->is_exact) wanted.keys["timezone"] = stated->name;
+    if (stated->is_exact) wanted.keys["timezone"] = stated->name;
     return;
   }
   const auto pattern = wanted.keys.find("time_format");
@@ -131,10 +144,11 @@ Result<void> take_time(ImportOptions& wanted, const CsvSurvey& survey, const Csv
   std::string time = survey.time_example;
   const bool each_has_zone = formats::take_zone_suffix(time) || survey.zone_cell;
   if (each_has_zone && wanted.format == "csv") return {};
-  if (each_has_zone && !wanted.keys.contains("timezone"))
+  DUNLIN_ASSIGN(const formats::TimeFormat times, formats::TimeFormat::from(pattern));
+  const bool is_unclear = wanted.format != "csv" && survey.zone && !survey.zone->is_exact;
+  if ((each_has_zone || is_unclear) && times.is_local(time) && !wanted.keys.contains("timezone"))
     return {Errc::invalid_argument,
             "the readings name their zones; name the zone of their times with --timezone"};
-  DUNLIN_ASSIGN(const formats::TimeFormat times, formats::TimeFormat::from(pattern));
   fill_in_zone(wanted, survey.zone, times.is_local(time), found);
   return {};
 }
@@ -157,6 +171,7 @@ Result<void> survey_csv(ImportOptions& wanted, ImportSurvey& found) {
   if (found.is_empty_export) return {};
   if (!survey.has_rows) return {Errc::truncated, wanted.name + " has no row with a time"};
   if (is_export) DUNLIN_TRY(add_tags_of_export(wanted, survey.names));
+  if (!survey.is_export) add_tag_of_entities(wanted, survey.names);
   wanted.keys["skip_rows"] = std::to_string(survey.skip_rows);
   wanted.keys["header"] = survey.header ? "true" : "false";
   if (survey.delimiter == '\t' && !format.decimal_comma)
@@ -185,6 +200,7 @@ Result<void> survey_json(ImportOptions& wanted, ImportSurvey& found) {
       return {Errc::invalid_argument,
               "the time is spread over the members " + survey->time + "; join them into one"};
     if (!sample.each.empty()) wanted.keys.try_emplace("each", sample.each);
+    add_tag_of_entities(wanted, survey->names);
     return take_time(wanted, *survey, format, found);
   }
   if (!samples.empty() && format.time.empty())

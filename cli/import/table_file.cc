@@ -77,6 +77,16 @@ bool ends_with_total(const std::vector<SqlValues>& rows) {
   return false;
 }
 
+// Returns whether a text with the form of a date may as well be a code, such as 10-12-14.
+bool may_be_code(std::string_view text) {
+  constexpr std::size_t kBytesMax = 8;
+  const bool has_full_year = std::ranges::search_n(text, 4, true, {}, [](char c) {
+                               return c >= '0' && c <= '9';
+                             }).size() == 4;
+  return text.size() <= kBytesMax && !has_full_year &&
+         text.find_first_not_of("0123456789-./ ") == text.npos;
+}
+
 Error error_in_row(std::size_t index, const std::string& what) {
   return {Errc::malformed, "row " + std::to_string(index + 1) + " after the header: " + what};
 }
@@ -151,13 +161,17 @@ Result<std::vector<std::string>> TableFile::iso_dates(std::size_t column) const 
   const std::vector<std::string> none;
   if (options_.dates == "text") return none;
   formats::DateOrderGuess guess(headings_[column]);
+  bool is_plain = formats::time_hint_in(headings_[column]) > 0;
   for (const std::vector<TextCell>& row : rows_) {
     const std::string& text = row[column].text;
     if (is_missing(text)) continue;
     const bool is_iso = text.size() >= 10 && text[4] == '-' && text[7] == '-';
     if (is_iso || !formats::looks_like_date(text)) return none;
     guess.add(text);
+    // The option may be meant for another column than one of part numbers.
+    is_plain = is_plain || !may_be_code(text) || (!options_.dates.empty() && !text.contains('-'));
   }
+  if (!is_plain) return none;
   std::vector<DateOrder> orders = guess.orders();
   if (orders.size() > 1 && !options_.dates.empty())
     orders = {options_.dates == "dmy"   ? DateOrder::dmy

@@ -158,10 +158,17 @@ class Surveyor {
 
   // Reads the table that Open-Meteo puts above its readings.
   void note_offset_in_titles() {
-    for (std::size_t at = 0; at + 1 < titles_.size(); ++at) {
-      const std::size_t cell = find_column(titles_[at].cells, "utc_offset_seconds");
-      const std::vector<std::string>& values = titles_[at + 1].cells;
-      if (cell >= std::min(titles_[at].cells.size(), values.size())) continue;
+    std::vector<std::vector<std::string>> rows;
+    CsvRow row;
+    for (const std::string& line : sample_.skipped) {
+      if (row.split(line, out_.delimiter).ok())
+        rows.emplace_back(row.cells().begin(), row.cells().end());
+    }
+    for (const Row& title : titles_) rows.push_back(title.cells);
+    for (std::size_t at = 0; at + 1 < rows.size(); ++at) {
+      const std::size_t cell = find_column(rows[at], "utc_offset_seconds");
+      const std::vector<std::string>& values = rows[at + 1];
+      if (cell >= std::min(rows[at].size(), values.size())) continue;
       if (const std::optional<int> seconds = number_from<int>(values[cell])) {
         char name[32];
         std::snprintf(name, sizeof name, "UTC%c%02d:%02d", *seconds < 0 ? '-' : '+',
@@ -171,11 +178,34 @@ class Surveyor {
     }
   }
 
+  // Takes the zones from a column such as "UTC Offset". A bare number has no known unit.
+  void note_offset_column(std::size_t column) {
+    const std::string name = lower(out_.names[column]);
+    const bool is_named =
+        name.contains("offset") && (name.contains("utc") || name.contains("gmt") ||
+                                    name.contains("tz") || name.contains("zone"));
+    if (!is_named && name != "offset") return;
+    for (const Row& row : body_) {
+      if (row.kind(column) <= Kind::missing || !row.has_values()) continue;
+      const std::string& text = row.cells[column];
+      // Such as +01:00, -5 or +0100, but not the minutes -300.
+      const bool has_form = text.contains(':') || (is_named && text.size() != 4 && text.size() < 6);
+      if (has_form && zone_of_cell(text)) {
+        out_.zone_cell = column;
+      } else if (is_named && !out_.zone) {
+        out_.zone = {text, false};
+      }
+    }
+  }
+
   void find_zone() {
     if (cells_.empty()) return;
     note_offset_in_titles();
     for (const std::size_t cell : cells_) {
-      if (auto zone = zone_named_in(out_.names[cell])) out_.zone = std::move(zone);
+      if (auto zone = zone_named_in(out_.names[cell])) {
+        out_.zone = zone;
+        if (zone->is_exact) return;  // a column of zones then belongs to another time
+      }
       // A row of units may have the zone.
       if (!body_[0].has_values() && cell < body_[0].cells.size()) note_title(body_[0].cells[cell]);
     }
@@ -194,6 +224,7 @@ class Surveyor {
       };
       if (is_named && std::ranges::any_of(body_, has_zone)) out_.zone_cell = i;
     }
+    for (std::size_t i = 0; i < out_.names.size() && !out_.zone_cell; ++i) note_offset_column(i);
   }
 
   void describe_columns() {

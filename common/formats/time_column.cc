@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <optional>
 #include <set>
 #include <tuple>
@@ -21,6 +22,40 @@ constexpr std::int64_t kStampMinUs = 978'307'200'000'000;    // the year 2001
 constexpr std::int64_t kStampMaxUs = 2'524'608'000'000'000;  // the year 2050
 // The same years as spreadsheets count them.
 constexpr double kSpreadsheetDayMin = 36'892, kSpreadsheetDayMax = 54'789;
+
+// Returns the date of a text such as "2026-03-14 00:00:00", as a spreadsheet saves a day. Returns
+// other texts whole. The time may only consist of the characters in `zeros`.
+std::string_view without_midnight(std::string_view text, std::string_view zeros = "0:. ") {
+  const std::size_t colon = text.find(':'), gap = text.find_last_of(" T", colon);
+  if (colon == text.npos || gap == text.npos) return text;
+  std::string_view clock = text.substr(gap + 1);
+  if (clock.starts_with("12:") && lower(clock).ends_with("am"))
+    clock = clock.substr(2, clock.size() - 4);
+  return clock.find_first_not_of(zeros) == clock.npos ? text.substr(0, gap) : text;
+}
+
+// Returns the moments that a text may mean, with a local time taken as UTC.
+std::vector<std::int64_t> moments_meant_by(const std::string& text) {
+  if (const Result<std::int64_t> time = TimeFormat().parse(text); time.ok()) return {*time};
+  std::vector<std::int64_t> times;
+  for (const DateOrder order : {DateOrder::dmy, DateOrder::mdy, DateOrder::ymd}) {
+    const std::optional<TimeParser> parser = TimeParser::with_pattern(date_pattern(text, order));
+    if (const auto time = parser ? parser->parse(text) : std::nullopt) times.push_back(*time);
+  }
+  return times;
+}
+
+// Returns whether two texts may be one moment in two zones.
+bool differ_by_zone(const std::string& one, const std::string& other) {
+  constexpr std::int64_t kSecondUs = 1'000'000, kZoneStepS = 900, kZoneMaxS = 56 * kZoneStepS;
+  for (const std::int64_t first : moments_meant_by(one)) {
+    for (const std::int64_t second : moments_meant_by(other)) {
+      const std::int64_t apart = std::abs(first / kSecondUs - second / kSecondUs);
+      if (apart <= kZoneMaxS && apart % kZoneStepS == 0) return true;
+    }
+  }
+  return false;
+}
 
 class TimeSearch {
  public:
@@ -50,7 +85,7 @@ class TimeSearch {
       }
     }
     DUNLIN_TRY(best ? check_time_of_day(best->second) : check_unread_times());
-    return best ? best->second : Cells();
+    return best ? prefer_exact(best->second) : Cells();
   }
 
  private:
@@ -81,6 +116,34 @@ class TimeSearch {
     return 2 * std::ranges::count_if(texts, fits) > std::ssize(texts);
   }
 
+  // Returns whether the times mean the same in every zone, or their heading names the zone.
+  bool are_exact(const Cells& cells, const std::string& example) const {
+    const std::optional<StatedZone> zone = zone_named_in(names_[cells.back()]);
+    if (zone && zone->is_exact) return true;
+    if (TimeFormat().parse(example).ok()) return !TimeFormat().is_local(example);
+    return std::ranges::any_of(
+        std::array{DateOrder::dmy, DateOrder::mdy, DateOrder::ymd},
+        [&](DateOrder order) { return date_pattern(example, order).contains("%z"); });
+  }
+
+  // Replaces local times of an unknown zone with columns that have the same moments exactly.
+  Cells prefer_exact(const Cells& found) const {
+    const std::vector<std::string> local = texts_of(found);
+    if (format_.states_zone || !format_.guesses_spelling() || !mostly(local, has_time_of_day) ||
+        are_exact(found, local[0]))
+      return found;
+    for (std::size_t column = 0; column < names_.size(); ++column) {
+      if (!is_free(column)) continue;
+      for (const Cells& cells : choices_from(column)) {
+        const std::vector<std::string> texts = texts_of(cells);
+        if (std::ranges::equal(local, texts, differ_by_zone) && are_exact(cells, texts[0]) &&
+            (!looks_like_date(texts[0]) || mostly(texts, has_time_of_day)))
+          return cells;
+      }
+    }
+    return found;
+  }
+
   bool has_clocks(std::size_t column) const {
     const auto is = [&](Kind kind) {
       return [=](const CsvSample::Row* row) { return row->kind(column) == kind; };
@@ -102,10 +165,13 @@ class TimeSearch {
     const bool is_short_number =
         (*first)->kind(column) == Kind::number && (*first)->cells[column].size() != 8;
     if (format_.guesses_spelling() && is_short_number) return choices;
+    // A midnight only gives way to a column that is called a time. Others may be durations.
+    const bool has_own = format_.guesses_spelling() && has_time_of_day((*first)->cells[column]);
+    const int hint_min = has_own ? std::max(1, time_hint_in(names_[column])) : 0;
     // Prefer the nearest time of day on the right.
     for (std::size_t step = 1; step < names_.size(); ++step) {
       const std::size_t other = (column + step) % names_.size();
-      if (is_free(other) && has_clocks(other)) {
+      if (is_free(other) && time_hint_in(names_[other]) >= hint_min && has_clocks(other)) {
         choices.push_back({column, other});
         break;
       }
@@ -195,8 +261,12 @@ class TimeSearch {
   Result<void> check_time_of_day(const Cells& cells) const {
     const std::vector<std::string> days = texts_of(cells);
     const std::set<std::string> distinct(days.begin(), days.end());
+    const bool is_named = time_hint_in(names_[cells[0]]) == 2;
+    const auto has_hours = [&](const std::string& day) {
+      return has_time_of_day(is_named ? day : std::string(without_midnight(day, "0:. +Z")));
+    };
     if (cells.size() > 1 || distinct.size() == days.size() || !mostly(days, looks_like_date) ||
-        std::ranges::any_of(days, has_time_of_day))
+        std::ranges::any_of(days, has_hours))
       return {};
     for (std::size_t column = 0; column < names_.size(); ++column) {
       const std::vector<std::string> texts = texts_of({column});
@@ -251,8 +321,11 @@ void join_time_cells(std::span<const std::string_view> row, const std::vector<st
   time.clear();
   for (const std::size_t at : cells) {
     if (at >= row.size() || row[at].empty()) continue;
+    const std::string_view part = loose ? moment_in(row[at]) : row[at];
+    if (loose && !time.empty() && looks_like_clock(part))
+      time.resize(without_midnight(time).size());
     if (!time.empty()) time += ' ';
-    time += loose ? moment_in(row[at]) : row[at];
+    time += part;
   }
 }
 

@@ -22,7 +22,8 @@ Result<std::vector<std::size_t>> find_time_cells(const std::vector<std::string>&
                                                  std::span<const CsvSample::Row> rows,
                                                  const CsvFormat& format, bool required);
 
-// Joins the cells of a time with blanks. With `loose`, it applies moment_in() to each.
+// Joins the cells of a time with blanks. With `loose`, it applies moment_in() to each, and drops
+// the midnight of a date that a time of day follows.
 void join_time_cells(std::span<const std::string_view> row, const std::vector<std::size_t>& cells,
                      bool loose, std::string& time);
 

@@ -141,6 +141,25 @@ TEST_F(ImportTest, DetectsTimes) {
   EXPECT_NE(found("a,b\n1,2\n").find("name it with --time"), std::string::npos);
 }
 
+TEST_F(ImportTest, AppliesTheZoneThatItShows) {
+  ImportOptions options{
+      .file = folder_.write("a.csv",
+                            "lat,utc_offset_seconds\n1,-21600\n\ntime,v\n2026-01-14T00:00,1\n")};
+  ASSERT_TRUE(complete_settings(options).ok());
+  EXPECT_EQ(options.keys["timezone"], "UTC-06:00");
+}
+
+TEST_F(ImportTest, TheEntitiesOfHomeAssistantAreSeries) {
+  const std::string file =
+      folder_.write("a.csv", "entity_id,state,last_changed\nsensor.a,1,2026-03-14T10:00:00Z\n");
+  const std::vector<std::string> entity{"entity_id"};
+  for (const std::vector<std::string>& given : {std::vector<std::string>(), entity}) {
+    ImportOptions options{.file = file, .tags = given};
+    ASSERT_TRUE(complete_settings(options).ok());
+    EXPECT_EQ(options.tags, entity);
+  }
+}
+
 TEST_F(ImportTest, EqualValuesOfDifferentSeriesAreAllStoredOnce) {
   const std::string file =
       folder_.write("a.csv", "time,room,v\n2024-01-01 10:00,07,1\n2024-01-01 10:00,7,1\n");

@@ -63,6 +63,13 @@ TEST(TableFile, TextsStayTexts) {
   EXPECT_EQ(table_in("a;b\n1,50;1.200\n", {}, "TEXT"), "a b | '1,50' '1.200'");
 }
 
+TEST(TableFile, PartNumbersAreNoDates) {
+  EXPECT_EQ(table_in("part\n10-12-14\n11-13-15\n"), "part | '10-12-14'| '11-13-15'");
+  EXPECT_EQ(table_in("part,b\n10-12-14,01/02/25\n", {.dates = "dmy"}),
+            "part b | '10-12-14' '2025-02-01'");
+  EXPECT_EQ(table_in("date\n10-12-14\n11-13-15\n"), "date | '2014-10-12'| '2015-11-13'");
+}
+
 TEST(TableFile, NamesWhatIsAmbiguous) {
   EXPECT_THAT(table_in("a;b\n1.200;01/02/2025\n"), HasSubstr("--decimal"));
   EXPECT_THAT(table_in("a;b\n1.200;01/02/2025\n", {.decimal_comma = true}), HasSubstr("--dates"));

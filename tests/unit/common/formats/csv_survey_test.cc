@@ -94,6 +94,31 @@ TEST_F(SavedCsv, ATimeMayHaveSeveralColumns) {
               HasSubstr("\"Hour\" may have the time of day"));
 }
 
+TEST_F(SavedCsv, AMidnightGivesWayToAColumnOfTimes) {
+  for (const std::string day : {"2025-07-21 00:00:00", "21.07.2025 0:00", "7/21/2025 12:00:00 AM"})
+    EXPECT_EQ(read("Date,Time,v\n" + day + ",09:30:00,1234.5\n" + day + ",13:45:00,-2\n"), kClean)
+        << day;
+  EXPECT_THAT(read("Date,Time\n2025-07-21T00:00Z,09:30\n2025-07-21T00:00Z,13:45\n"),
+              HasSubstr("\"Time\" may have the time of day"));
+  EXPECT_EQ(read("Date,sunrise\n2025-07-21 00:00,05:10\n"), "2025-07-21T00:00 sunrise='05:10'\n");
+}
+
+TEST_F(SavedCsv, AnExactTimeWinsOverALocalOne) {
+  for (const char* const text : {
+           "Local time,UTC time\n2025-07-21 11:30,2025-07-21 09:30\n",
+           "Time,UTC time,UTC Offset\n21.07.2025 11:30,21.07.2025 09:30,+02:00\n",
+           "Time,sunrise,dt\n2025-07-21 11:30:00,1753067411,1753090200\n",
+           "Time,UTC Offset,v\n2025-07-21 11:30,+02:00,1\n",
+       })
+    EXPECT_THAT(read(text, ""), testing::StartsWith("2025-07-21T09:30 ")) << text;
+  EXPECT_THAT(read("Time,UTC Offset\n2025-07-21 11:30,120\n", ""), HasSubstr("ambiguous"));
+}
+
+TEST_F(SavedCsv, SkippedRowsStillStateTheZone) {
+  EXPECT_EQ(read("lat,utc_offset_seconds\n1,7200\n\nx,v\n2025-07-21T11:30,1\n", "skip_rows = 3\n"),
+            "2025-07-21T09:30 v=1\n");
+}
+
 TEST_F(SavedCsv, TheUsersWordsCount) {
   const std::string rows = "2025-07-21 09:30,1234.5\n2025-07-21 13:45,-2\n",
                     utc = "timezone = 'UTC'\n";
