@@ -48,14 +48,15 @@ void Rhythm::follow(const Datum& before, const Rollup& rollup) {
 }
 
 UtcMicros Rhythm::end_of_long_pause(UtcMicros newest, UtcMicros next) const {
-  constexpr std::size_t kEqualPauses = 10;
+  constexpr std::size_t kEqualPauses = 10, kFirstPauses = 4;
   constexpr std::int64_t kMissedReadings = 5, kLostInARow = 4;
-  if (size_ <= kEqualPauses) return next;
+  if (size_ <= kFirstPauses) return next;
   std::array<std::int64_t, std::tuple_size_v<decltype(starts_)>> room{};
   const std::span pauses = std::span(room).first(size_ - 1);  // in slots
   for (std::size_t i = 0; i < pauses.size(); ++i)
     pauses[i] = (starts_[i] - starts_[i + 1]) / kSlotMicros;
   std::ranges::sort(pauses);
+  if (pauses.size() < kEqualPauses && pauses.back() > 1) return next;
   const auto longest_equal = [](std::int64_t pause) { return pause + 1 + pause / 10; };
   // A lossy link makes some pauses longer, but none shorter.
   bool regular = pauses[(pauses.size() - 1) / 2] <= longest_equal(pauses[0]) &&

@@ -27,7 +27,7 @@ def silences(values, now, second=1):
         rests = value != before if isinstance(value, str) else (
             value == 0 or 5 * abs(value) <= abs(before) or (before, value) == (0, 1))
         steps = (times.iloc[:place + 1] // slot).drop_duplicates().diff().dropna().tail(14).sort_values()
-        if len(steps) < 10 or rests:
+        if rests or len(steps) < (4 if (steps == 1).all() else 10):
             continue
         usual, equal = int(steps.quantile(interpolation="lower")), steps + 1 + steps // 10
         if (steps.shift(-9) <= equal).any() or (usual <= equal.min() and steps.max() <= 4 * usual):
