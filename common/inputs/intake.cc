@@ -50,7 +50,8 @@ Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lin
 }
 
 DataFormat for_sample(DataFormat format, const Input::Sample& sample) {
-  if (is_utf8(sample.message) && !sample.message.contains('\0')) format.encoding.clear();
+  const std::string_view bytes = sample.message;
+  if (is_utf8(bytes) && !bytes.contains('\0')) format.encoding.clear();
   return format;
 }
 
