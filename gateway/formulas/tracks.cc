@@ -102,12 +102,19 @@ bool TrackReader::has_much_room() const {
 Result<void> TrackReader::add(const series::Batch& batch, const Needs& needs, TimeSpan window,
                               bool has_gaps, Track& track) {
   const std::size_t known = track.samples.size();
+  const UtcMicros* const times = batch.times.data();
   const auto add_readings = [&](std::size_t begin, std::size_t end) {
+    constexpr std::int64_t kShort = series::Rhythm::kSilenceMicrosMin;
+    const series::ValueColumn& column = batch.fields[0];
     for (std::size_t row = begin; row < end; ++row) {
-      const double number = number_in(batch.fields[0][row]);
+      const double number = number_in(column[row]);
       if (!has_gaps && std::isnan(number)) continue;
-      const UtcMicros time = batch.times[row];
-      if (needs.rhythms)
+      const UtcMicros time = times[row];
+      // Between two short pauses, only the time of a value matters.
+      const bool is_inside =
+          row > begin && row + 1 < end && times[row + 1] - times[row - 1] <= kShort;
+      if (needs.rhythms && is_inside) track.rhythm.add(time);
+      if (needs.rhythms && !is_inside)
         track.rhythm.follow(leave_last_value(track, time), time, series::Datum::of_real(number));
       track.samples.push_back({time, number});
     }

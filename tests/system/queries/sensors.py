@@ -30,9 +30,9 @@ def silences(values, now, second=1):
         if rests or len(steps) < (4 if (steps == 1).all() else 10):
             continue
         usual, equal = int(steps.quantile(interpolation="lower")), steps + 1 + steps // 10
-        if (steps.shift(-9) <= equal).any() or (usual <= equal.min() and steps.max() <= 4 * usual):
-            if pauses.iloc[place] > 5 * usual * slot:
-                ends[int(at)] = int(at // slot + usual) * slot
+        is_regular = (steps.shift(-9) <= equal).any() or (usual <= equal.min() and steps.max() <= 4 * usual)
+        if is_regular and pauses.iloc[place] > 5 * usual * slot:
+            ends[int(at)] = int(at // slot + usual) * slot
     return ends
 
 
