@@ -13,6 +13,9 @@ bool Holding::accepts(const FieldCells::Shared& shared, const Rollup& rollup) {
          rollup.pause <= (shared.follows_rhythm() ? Rhythm::kSlotMicros : shared.hold);
 }
 
+// The private functions run only once there is a last value, which the check cannot see.
+// NOLINTBEGIN(bugprone-unchecked-optional-access)
+
 // ---- values ----
 
 void Holding::add(const Batch& batch, std::size_t begin, std::size_t end) {
@@ -210,5 +213,7 @@ void Holding::hold_within(const Rollup& rollup, UtcMicros at) {
   hold_state(state(totals.min), totals.max - level);
   hold_state(state(totals.max), level - totals.min);
 }
+
+// NOLINTEND(bugprone-unchecked-optional-access)
 
 }  // namespace dunlin::query
