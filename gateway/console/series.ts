@@ -1,5 +1,6 @@
 // Loads readings for charts from GET /v1/series.
 import { Rows, Value, request } from "./api";
+import { now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND, withLocalTimes } from "./format";
 import { localZone } from "./formula";
 import { Condition, Tags, parseTags, tagsId } from "./tags";
@@ -212,9 +213,18 @@ export class Series {
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(answer.rows);
     this.index(selection, aggregate, answer.columns.indexOf("tags"));
+    if (view.overTime && !period && bucket < HOUR) this.showNewReadings(bucket);
     this.key = key;
     this.loaded = [from, to];
     return true;
+  }
+
+  // A reading that has just come has hardly held yet, so a live chart would lag behind by one.
+  private showNewReadings(bucket: number) {
+    for (const points of [...this.lines.values()].flatMap(line => [...line.fields.values()])) {
+      const last = points[points.length - 1];
+      if (last.min === last.max && last.time + bucket > now() - 5 * SECOND) last.mean = last.min;
+    }
   }
 
   // Returns since when some series has only held its last value. The node takes these points back

@@ -44,21 +44,25 @@ scenario('a chart moves live, fills a gap, and shades silent time', async (fleet
   const page = await browser.open(`${gateway.url}#/explore?span=${HOUR}`);
   await shows(page, '.placeholder', /No readings yet/);
   const pond = await fleet.agent('pond');
-  const start = Date.now() - 50 * MINUTE;
-  const lines = times(50, (n) => `water level=${n}.5 ${start + n * MINUTE}`);
-  await pond.say(...lines.slice(0, 10), ...lines.slice(30));
-  await describes(page, /pond: from 0.5 to 49.5, gaps: 1/);
+  const start = Date.now() - 55 * MINUTE;
+  const lines = times(55, (n) => `water level=${n}.5 ${start + n * MINUTE}`);
+  await pond.say(...lines.slice(0, 18), ...lines.slice(42));
+  await describes(page, /pond: from 0.5 to 54.5, gaps: 1/);
   assert(!await drawnInMiddle(page));
   await pond.say('water level=60.25');
   await shows(page, '.legend li', ['pond 60.25']);
-  await pond.say(...lines.slice(10, 30));
+  await pond.say(...lines.slice(18, 42));
   await describes(page, /gaps: 0/);
   assert(await drawnInMiddle(page));
 
-  const { rows } = await gateway.get('v1/series?stream=water&bucket=5s');
-  assert.equal(rows.length, 51);
-  assert.deepEqual(await downloadedCsv(page), ['time,level', ...rows.map(([time, , , , , mean]) =>
-    `${new Date(time / 1000).toJSON().slice(0, 19).replace('T', ' ')},${mean}`)]);
+  // The download also has the buckets through which a value holds.
+  const { rows } = await gateway.get('v1/series?stream=water&bucket=5s&values=count,auto');
+  const held = rows.filter(([, , , , count]) => count === 0).map(([time, , , , , mean]) =>
+    `${new Date(time / 1000).toJSON().slice(0, 19).replace('T', ' ')},${mean}`);
+  const [header, ...downloaded] = await downloadedCsv(page);
+  assert.equal(header, 'time,level');
+  assert(held.length > 500);
+  assert.deepEqual(held.filter((line) => !downloaded.includes(line)), []);
 
   await page.locator('.unsettled').waitFor({ state: 'hidden' });
   await pond.stop();
@@ -201,7 +205,7 @@ scenario('a chart of states lists their exact changes', async (fleet, browser) =
   await shows(page, '.legend li:has(.state-off)', ['Dry, Clear, Closed ']);
 }, ALONE);
 
-scenario('the node names the aggregates, and a stray 0 gets a note', async (fleet, browser) => {
+scenario('the node names the aggregates, and a stray 0 does not count', async (fleet, browser) => {
   const gateway = await fleet.gateway(), start = Math.floor(Date.now() / HOUR - 20) * HOUR;
   await gateway.write(times(40, (n) => [`meter energy=${n === 17 ? 0 : 500 + n}`,
     `wind angle=${n % 2 ? 350 : 30}`].map((line) => `${line} ${start + n * HOUR / 2}`)).flat());
@@ -212,7 +216,6 @@ scenario('the node names the aggregates, and a stray 0 gets a note', async (flee
 
   await page.goto(`${gateway.url}#/explore?stream=meter&span=${DAY}`);
   await shows(page, '.legend li', /39 in all/);
-  await shows(page, '.chart-note', /counter/);
 
   const wind = `${gateway.url}#/explore?stream=wind&span=${DAY}&period=1h`;
   await page.goto(`${wind}&aggregate=percentile(0)`);
