@@ -271,6 +271,7 @@ class WordRewrite {
     return *number - 1;
   }
   // Returns "" if the result has no name, or if a `*` of a subquery hides it.
+  // NOLINTNEXTLINE(bugprone-easily-swappable-parameters): the order is that of Operands::result()
   std::string name_at(std::size_t query, std::size_t place) {
     if (query == sql_.statement) return place < columns_.size() ? unique_name(place) : "";
     const std::vector<Operands::Item>& list = operands_.results_of(operands_.selects_of(query)[0]);
