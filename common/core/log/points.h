@@ -15,6 +15,9 @@ namespace dunlin {
 inline constexpr std::string_view kDatabaseTag = "_db";
 // The field with the nanoseconds that a point's time has beyond its microseconds, 1 to 999. It is
 // missing if there are none. It is a part of the time, and not a measured value.
+//
+// The value 0 makes a reading a point without a database. Inputs store forecasts that way, because
+// a tag would move them to another series.
 inline constexpr std::string_view kNanosField = "_ns";
 
 // A schema has each name once. So a field gets this suffix in a point that has a tag of its name.

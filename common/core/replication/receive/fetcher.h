@@ -56,7 +56,8 @@ class Fetcher {
   // Called when a gateway has relayed entry `last` of a log. Requests from that gateway any earlier
   // entries that we lack.
   void on_relayed(const Moment& now, const NodeId& gateway, const LogId& log, Seq last);
-  // Returns whether the peer has offered changes of tables that are not stored here yet.
+  // Returns whether the peer has offered changes of tables that are not stored here yet, or entries
+  // that this node has written before a restore.
   bool awaits_tables_from(const NodeId& peer);
   // Returns the peers that have completed a Fetch with new entries since the last call.
   std::set<NodeId> take_fetched() { return std::exchange(fetched_, {}); }
