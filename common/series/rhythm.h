@@ -45,7 +45,7 @@ class Rhythm {
 };
 
 // Returns whether a value looks like the last report of a machine that has come to rest: it is 0,
-// has dropped to a tenth, or is a new state. Such a value holds on, whatever the rhythm. `before`
+// has dropped to a fifth, or is a new state. Such a value holds on, whatever the rhythm. `before`
 // is the value before it, or null if that is unknown.
 bool comes_to_rest(const Datum& before, const Datum& value);
 
