@@ -56,7 +56,7 @@ void observe_rows(rules::Engine& engine, const StreamSchema& schema, const Rows&
   std::vector<std::pair<std::string, SqlValue>> fields;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     fields.clear();
-    std::vector<std::string> words;
+    std::vector<std::string> words, amounts;
     for (const std::size_t i : named) {
       if (const Cell& cell = rows.cell(row, i); cell.kind != Cell::Kind::missing)
         fields.emplace_back(schema.fields[i].name, field_value(rows, cell, schema.fields[i]));
@@ -64,9 +64,14 @@ void observe_rows(rules::Engine& engine, const StreamSchema& schema, const Rows&
                                                 schema.fields[i].type <= FieldType::decimal &&
                                                 !series::number_in_text(rows.text(cell)))
         words.push_back(schema.fields[i].name);
+      if (const Cell::Kind kind = rows.cell(row, i).kind;
+          condition.is_detector && !schema.fields[i].unit.empty() && kind != Cell::Kind::boolean &&
+          kind != Cell::Kind::text)
+        amounts.push_back(schema.fields[i].name);
     }
     const UtcMicros time = time_of(std::clamp(rows.time(row), -kLatestUtc, kLatestUtc));
-    engine.observe({schema.name, tags_of(schema.fields, rows, row), fields, time, now, words}, now);
+    engine.observe(
+        {schema.name, tags_of(schema.fields, rows, row), fields, time, now, words, amounts}, now);
   }
 }
 

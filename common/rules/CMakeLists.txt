@@ -1,5 +1,5 @@
 dunlin_library(rules
-  SOURCES alert_state.cc condition.cc condition_translator.cc query_rule.cc silence.cc
+  SOURCES alert_state.cc condition.cc condition_translator.cc detector.cc query_rule.cc silence.cc
   DEPS dunlin::config dunlin::expression dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 

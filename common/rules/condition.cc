@@ -8,6 +8,7 @@
 #include "common/base/text/utf8.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
+#include "common/rules/detector.h"
 #include "common/series/datum.h"
 
 namespace dunlin::rules {
@@ -134,9 +135,10 @@ bool Condition::concerns(std::string_view stream) const {
 
 std::optional<std::size_t> Condition::subject_of(std::string_view stream,
                                                  std::string_view field) const {
+  const std::string_view meant = is_detector ? detector_field(field) : field;
   for (std::size_t i = 0; i < subjects.size(); ++i) {
     const std::optional<std::string_view> rest = after_stream(*this, subjects[i], stream);
-    if (rest && (rest->empty() || rest->substr(1) == field)) return i;
+    if (rest && (rest->empty() || rest->substr(1) == meant)) return i;
   }
   for (const auto& [alias, subject] : aliases) {
     const std::optional<std::string_view> rest = after_stream(*this, alias, stream, true);
@@ -178,9 +180,16 @@ std::string Condition::misuse_of(std::string_view stream, const std::string& nam
 }
 
 bool Condition::takes_words(std::size_t subject) const {
+  if (is_detector) return true;
   return !is_missing() && std::ranges::any_of(comparisons, [subject](const Comparison& each) {
     return each.subject == subject && takes_texts(each);
   });
+}
+
+bool Condition::measures(const FieldValues& values) const {
+  if (!is_detector || values.empty() || !values[0]) return false;
+  const auto* const number = std::get_if<double>(&values[0]->value);
+  return number != nullptr && is_measurement(*number);
 }
 
 bool Condition::put(FieldValues& values, std::size_t subject, TimedValue timed) const {
@@ -188,7 +197,8 @@ bool Condition::put(FieldValues& values, std::size_t subject, TimedValue timed) 
     const auto takes_numbers = [subject](const Comparison& each) {
       return each.subject == subject && !takes_texts(each);
     };
-    const std::optional<double> meant = series::number_in_text(*spelled);
+    std::optional<double> meant = series::number_in_text(*spelled);
+    if (!meant && is_detector) meant = detector_state(*spelled);
     if (meant && std::ranges::any_of(comparisons, takes_numbers)) timed.value = *meant;
   }
   if (const auto* const whole = std::get_if<std::int64_t>(&timed.value))
@@ -196,6 +206,7 @@ bool Condition::put(FieldValues& values, std::size_t subject, TimedValue timed) 
   const auto* const number = std::get_if<double>(&timed.value);
   const auto* const text = std::get_if<std::string>(&timed.value);
   if (number != nullptr ? std::isnan(*number) : text == nullptr) return false;
+  if (is_detector && number != nullptr && means_unknown(*number)) return false;
   const auto can_compare = [&](const Comparison& each) {
     if (each.subject != subject) return false;
     return number == nullptr ? takes_texts(each) : each.limit || !takes_texts(each);
@@ -210,6 +221,7 @@ bool Condition::put(FieldValues& values, std::size_t subject, TimedValue timed) 
 Verdict Condition::verdict(const FieldValues& values, const Tags& tags,
                            const FindLimit& find) const {
   if (is_missing()) return Verdict::clear;
+  if (measures(values)) return Verdict::no_limit;
   std::uint32_t truths = 0;
   for (std::size_t i = 0; i < comparisons.size(); ++i) {
     const Comparison& each = comparisons[i];

@@ -38,7 +38,7 @@ enum class Verdict {
   met,
   between,   // the values meet neither the condition nor its `until`, so the state stays
   clear,     // the values end an episode
-  no_limit,  // a table has no usable limit for the series
+  no_limit,  // a table has no usable limit for the series, or a detector's field measures
 };
 
 // Returns whether the condition of a rule is SQL (query_rule.h), or a formula after "=". Only
@@ -91,6 +91,8 @@ struct Condition {
   Duration hold{};  // the rule fires when the condition has been met for this long
   std::optional<expression::Hours>
       hours;  // at other times, the condition is not met; verdict() ignores them
+  // The condition is like `*.smoke == true`, and takes all spellings of detector.h.
+  bool is_detector = false;
 
   // Returns `invalid_argument` with advice if the text is not a condition.
   static Result<Condition> parse(std::string_view text);
@@ -116,6 +118,8 @@ struct Condition {
   bool put(FieldValues& values, std::size_t subject, TimedValue timed) const;
   // Returns whether texts matter for a subject, even if its field also has numbers.
   bool takes_words(std::size_t subject) const;
+  // Returns whether the condition is about detectors, and the values show that this is none.
+  bool measures(const FieldValues& values) const;
 
   // Returns the table's value for a series, or null.
   using FindLimit = std::function<const SqlValue*(const Limit&, const Tags&)>;

@@ -6,6 +6,7 @@
 #include "common/base/text/units.h"
 #include "common/expression/expression.h"
 #include "common/rules/condition.h"
+#include "common/rules/detector.h"
 
 namespace dunlin::rules {
 
@@ -53,6 +54,7 @@ class ConditionTranslator {
     out_.hours = tree_.hours;
     DUNLIN_TRY(check_missing());
     DUNLIN_TRY(check_hysteresis());
+    out_.is_detector = is_about_detectors();
     return std::move(out_);
   }
 
@@ -134,6 +136,17 @@ class ConditionTranslator {
       return refusal("add or subtract a number, as in \"limit(rooms.highest) - 1\"");
     made.offset = node.kind == Kind::add ? offset.number : -offset.number;
     return made;
+  }
+
+  // With `== 1`, a rule takes the name and the values as they are.
+  bool is_about_detectors() const {
+    if (!out_.any_stream || out_.comparisons.size() != 1 || out_.comparisons[0].test != Test::equal)
+      return false;
+    const std::string_view field = std::string_view(out_.subjects[0]).substr(2);
+    return detector_field(field) == field &&
+           std::ranges::any_of(tree_.nodes, [](const Syntax& node) {
+             return node.kind == Kind::word && node.text == "true";
+           });
   }
 
   Result<void> check_missing() const {

@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "common/core/log/points.h"
+#include "common/rules/detector.h"
 
 namespace dunlin::rules {
 
@@ -78,6 +79,10 @@ void Engine::observe(const Input& reading, UtcMicros now) {
     if (subject && condition_.is_missing() && std::ranges::count(reading.words, field) > 0 &&
         !condition_.subject_of(reading.stream, "")) {
       expect(series_key(tags), now);
+      continue;
+    }
+    if (subject && condition_.is_detector && std::ranges::count(reading.amounts, field) > 0) {
+      condition_.put(sample.values, *subject, {sample.time, kSomeMeasurement});
       continue;
     }
     if (subject && !condition_.put(sample.values, *subject, {sample.time, value}))
@@ -228,6 +233,10 @@ void Engine::take(Entry& entry, const Sample& sample, UtcMicros now) {
     if (merge_values(series.values, sample.values)) take_sign_of_life(entry, sample.time, now);
     return;
   }
+  // A concentration may pass 1, so the series keeps the value that shows what it is.
+  if (condition_.measures(series.values) && !condition_.measures(sample.values) &&
+      sample.time < newest_time(series.values) + kMeasuresFor.count())
+    return;
   const bool pending = fires_at(series) != kNever;
   if (pending && *series.met_since < delivery_.gap_from && sample.time > series.tested_at)
     series.met_since.reset();
@@ -319,7 +328,9 @@ void Engine::test(Entry& entry, UtcMicros time) {
   if (verdict == Verdict::clear) alert.last_ok_at = time;
   if (verdict == Verdict::met) alert.last_met_at = time;
   const State idle = verdict == Verdict::no_limit ? State::withdrawn : State::ok;
-  if (!series.firing()) alert.state = idle;
+  // The episode that a measurement has voided must not pass for one that has ended.
+  const bool stays_void = condition_.is_detector && alert.state == State::withdrawn;
+  if (!series.firing() && !stays_void) alert.state = idle;
   if (verdict == Verdict::met || (series.firing() && verdict == Verdict::between)) {
     series.met_since = series.met_since.value_or(since);
     return fire_if_due(entry, time);

@@ -75,7 +75,8 @@ class Engine {
     const Tags& tags;
     const std::vector<std::pair<std::string, SqlValue>>& fields;
     UtcMicros time = 0, logged = 0;  // the reading's own time, and when its device logged it
-    std::span<const std::string> words = {};  // the fields of numbers that have a word here
+    std::span<const std::string> words = {};    // the fields of numbers that have a word here
+    std::span<const std::string> amounts = {};  // the fields whose 0 or 1 has a unit
   };
   // Queues the values of a reading, if the condition tests any of them.
   void observe(const Input& reading, UtcMicros now);

@@ -1,11 +1,13 @@
 #include "common/rules/stored_samples.h"
 
+#include <cmath>
 #include <deque>
 
 #include "common/core/log/import_marks.h"
 #include "common/core/log/points.h"
 #include "common/query/aggregate_scan.h"
 #include "common/rules/alert_state.h"
+#include "common/rules/detector.h"
 
 namespace dunlin::rules {
 
@@ -19,6 +21,15 @@ struct TestedFields {
   std::vector<std::size_t> subjects = {};  // for each chosen column
 };
 
+bool always_has_unit(const series::Catalog::Stream& stream, std::size_t column) {
+  return std::ranges::all_of(stream.shapes, [column](const series::Catalog::Shape* shape) {
+    const int place = shape->in_stream.field_at(column);
+    if (place < 0) return true;
+    const Field& field = shape->fields[static_cast<std::size_t>(place)];
+    return !field.unit.empty() && field.type != FieldType::boolean;
+  });
+}
+
 std::vector<TestedFields> tested_fields(const series::Catalog& catalog,
                                         const Condition& condition) {
   std::vector<TestedFields> all;
@@ -29,6 +40,7 @@ std::vector<TestedFields> tested_fields(const series::Catalog& catalog,
       const auto subject =
           condition.subject_of(name, column.declared.empty() ? column.name : column.declared);
       if (!subject || !column.is_field || column.name == kNanosField) continue;
+      if (condition.is_detector && always_has_unit(stream, i)) continue;
       // Any reading shows that a stream as a whole is not missing.
       if (condition.takes_words(*subject) || condition.subject_of(name, ""))
         tested.chosen.stored.insert(tested.subjects.size());
@@ -192,6 +204,27 @@ Result<void> count_readings(series::Snapshot& context, const Selection& request,
   }
 }
 
+// Totals spare the scan most readings, and tell nearly all measurements from two states.
+Result<void> mark_measurements(series::Snapshot& context, const Selection& request,
+                               const TestedFields& tested, LastValues& state) {
+  query::SeriesRequest recent = series_request(
+      request, tested, [&](const SeriesId& id) { return state.series.contains(id); });
+  recent.time_min = std::max(request.from, request.to - kMeasuresFor.count());
+  query::AggregateScan scan(context, recent, tested.chosen);
+  while (true) {
+    DUNLIN_ASSIGN(const query::GroupBuckets* const group, scan.next());
+    if (group == nullptr) return {};
+    FieldValues& values = state.series.at(id_in(group->label)).values;
+    for (const series::Totals& totals : group->totals) {
+      const double sum = totals.sum.value();
+      if (totals.numbers > 0 &&
+          (is_measurement(totals.min) || is_measurement(totals.max) || sum != std::floor(sum)) &&
+          !request.condition.measures(values))
+        values = {TimedValue{newest_time(values), kSomeMeasurement}};
+    }
+  }
+}
+
 // Calls `read` with a catalog that treats a replaced board and its successor as two devices.
 Result<void> with_boards_apart(series::Snapshot& context,
                                const std::function<Result<void>(series::Snapshot&)>& read) {
@@ -276,6 +309,8 @@ Result<LastValues> read_last_values(query::Reader& reader, const Selection& sele
     for (const TestedFields& tested : tested_fields(*context.catalog, selection.condition)) {
       DUNLIN_TRY(read_newest(context, selection, tested, imports, last));
       if (selection.counts) DUNLIN_TRY(count_readings(context, selection, tested, last));
+      if (selection.condition.is_detector)
+        DUNLIN_TRY(mark_measurements(context, selection, tested, last));
     }
     return {};
   };

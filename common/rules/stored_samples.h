@@ -52,7 +52,8 @@ struct LastValues {
   std::map<SeriesId, OfSeries> series;
   bool truncated = false;  // there are more than `series_max` series
 };
-// Returns the last value of each field in the range.
+// Returns the last value of each field in the range. For a condition about detectors, a series
+// with a measurement in the last kMeasuresFor of the range has a measurement as its value.
 Result<LastValues> read_last_values(query::Reader& reader, const Selection& selection);
 
 // Visits one series after the other, each in the order of time. A sample has all values of its

@@ -23,6 +23,8 @@ struct Reading {
   bool imported = false;                // its entry has the mark of an import
   bool may_be_forecast = false;         // see dated_ahead.h
   std::uint64_t overtaken_by = 0;       // without a time: so many later entries have arrived first
+  std::vector<std::string> amounts =
+      {};  // the fields with a unit that are 0 or 1, and so no states
 };
 
 // Returns whether a reading meets all conditions.

@@ -81,6 +81,16 @@ void follow_in_all_streams(rules::Condition& condition, const series::Correction
       }
     }
   }
+  // A detector's field may have had another spelling than that of the condition.
+  for (const series::Correction& each : corrections) {
+    if (!condition.is_detector || each.undone || each.action != CorrectionAction::rename_field)
+      continue;
+    for (const std::string& stream : each.streams) {
+      if (!condition.subject_of(stream, each.old_name)) continue;
+      const FieldName present = present_name({stream, each.old_name}, corrections);
+      condition.aliases.emplace_back(present.stream + "." + present.field, 0);
+    }
+  }
 }
 
 }  // namespace

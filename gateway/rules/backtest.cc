@@ -34,7 +34,7 @@ class SeriesBacktest {
     if (found == engine_.series().end() || !found->second.tested_at) return false;
     const rules::Series& series = found->second;
     if (series.firing()) visit_(id_, device_, episode_);
-    if (series.verdict == rules::Verdict::no_limit)
+    if (series.verdict == rules::Verdict::no_limit && engine_.condition().has_limits())
       visit_(id_, device_, {.fired = *series.tested_at});
     return true;
   }

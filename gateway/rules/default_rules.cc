@@ -6,6 +6,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/fleet/fleet_tables.h"
+#include "common/rules/detector.h"
 #include "common/rules/stored_samples.h"
 #include "common/series/snapshot.h"
 #include "gateway/renames/corrected_rules.h"
@@ -32,11 +33,11 @@ std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
     std::set<std::string> battery_units;
     for (const series::Catalog::Shape* const shape : stream.shapes) {
       for (const Field& field : shape->fields) {
-        // A concentration of smoke is no alarm.
-        const bool is_flag = field.type == FieldType::boolean ||
-                             (field.type == FieldType::int64 && field.unit.empty());
+        const bool may_be_flag = field.type == FieldType::boolean ||
+                                 (field.type != FieldType::tag && field.unit.empty());
         for (const auto& [alarm, rule] : kAlarms) {
-          if (is_flag && field.name == alarm) found[rule] = "*." + field.name + " == true";
+          if (may_be_flag && rules::detector_field(field.name) == alarm)
+            found[rule] = "*." + std::string(alarm) + " == true";
         }
         // In other streams, these names may stand for a burner, a meter or a concentration.
         if (field.type == FieldType::boolean && name == "zigbee2mqtt") {
@@ -143,8 +144,11 @@ Result<bool> DefaultRules::add_due() {
                                                    .from = now - rules::kRecent.count(),
                                                    .to = now + kUtcDay,
                                                    .series_max = kSeriesMax}));
-    waits = waits || recent.series.empty();
-    if (recent.series.empty()) continue;
+    // A concentration of smoke is no alarm.
+    const bool has_sensor = std::ranges::any_of(
+        recent.series, [&](const auto& each) { return !condition.measures(each.second.values); });
+    waits = waits || !has_sensor;
+    if (!has_sensor) continue;
     const fleet::PlanWriter writer{*context_.tables(), "dunlin", now};
     DUNLIN_TRY(writer.put_default_rule({{name, text, ""}, "fleet", joined(channels, ",")}));
     telemetry::info("default_rule_added", {{"rule", name}, {"condition", text}});

@@ -181,8 +181,8 @@ void DeviceRules::take(const series::Reading& reading, const Moment& now) {
 void DeviceRules::observe(const series::Reading& reading, const Moment& now, bool is_summary) {
   if (!reading.imported) expect(reading.stream, now);
   // If the reading has no time, the device's logical clock is useless too.
-  rules::Engine::Input input{reading.stream, reading.tags, reading.fields,
-                             now.utc,        now.utc,      reading.words};
+  rules::Engine::Input input{reading.stream, reading.tags,  reading.fields, now.utc,
+                             now.utc,        reading.words, reading.amounts};
   if (const auto* const stamp = std::get_if<std::int64_t>(&reading.time)) {
     const UtcMicros logged =
         static_cast<UtcMicros>(reading.logged >> 16) * 1000 - skew_.value_or(Duration()).count();

@@ -13,6 +13,7 @@
 #include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/rules/alert_state.h"
+#include "common/rules/detector.h"
 #include "common/series/snapshot.h"
 
 namespace dunlin::gateway {
@@ -91,7 +92,8 @@ std::string worded_value(const std::string& value, const Field& field,
     const auto state = std::ranges::find(field.states, each, &StateName::value);
     if (state != field.states.end()) return state->name;
   }
-  if (field.type == FieldType::boolean && truth != value) return value == "1" ? "on" : "off";
+  if ((field.type == FieldType::boolean || condition.is_detector) && truth != value)
+    return value == "1" ? "on" : "off";
   const std::optional<double> number = number_from<double>(value);
   if (field.type == FieldType::text || !number || !std::isfinite(*number)) return value;
   return with_unit(rounded_beside_limits(*number, condition), field);
@@ -163,11 +165,13 @@ Result<void> Wording::read_metadata() {
 
 Result<void> Wording::read_fields(const std::vector<Series>& all) {
   if (all.empty()) return {};
-  std::set<NodeSubject> wanted;
+  std::set<NodeSubject> wanted, of_detectors;
   std::map<std::string, Formula> formulas;
   const auto want = [&](const Series& series, const series::Catalog& catalog) {
-    for (const std::string& subject : subjects_of(series.condition, series.key))
+    for (const std::string& subject : subjects_of(series.condition, series.key)) {
       wanted.emplace(series.node, subject);
+      if (series.condition.is_detector) of_detectors.emplace(series.node, subject);
+    }
     if (!series.condition.query) return;
     const auto [entry, is_new] = formulas.try_emplace(series.condition.query->title);
     Formula& formula = entry->second;
@@ -194,7 +198,10 @@ Result<void> Wording::read_fields(const std::vector<Series>& all) {
       const std::string rest = each->second.substr(stream.size());
       if (rest.empty()) found.try_emplace(*each, Declared{stream});
       if (!rest.starts_with('.')) continue;
-      const auto field = std::ranges::find(shape.fields, rest.substr(1), &Field::name);
+      auto field = std::ranges::find(shape.fields, rest.substr(1), &Field::name);
+      if (field == shape.fields.end() && of_detectors.contains(*each))
+        field = std::ranges::find(shape.fields, rest.substr(1),
+                                  [](const Field& one) { return rules::detector_field(one.name); });
       if (field == shape.fields.end()) continue;
       Declared& known = found.try_emplace(*each, Declared{stream, *field}).first->second;
       if (!known.field.unit.empty() && !field->unit.empty() &&
@@ -285,6 +292,10 @@ const Wording::Formula* Wording::formula_of(const Series& series) const {
 
 std::string Wording::subjects_json(const Series& series) const {
   std::vector<std::string> subjects = subjects_of(series.condition, series.key);
+  if (series.condition.is_detector) {
+    const Declared spelt = declared(series, subjects[0]);
+    subjects = {spelt.stream + "." + spelt.field.name};
+  }
   if (const Formula* const formula = formula_of(series)) {
     const Formula::Operand& first = formula->operands[0];
     for (const Formula::Operand& each : formula->operands) {
@@ -506,7 +517,7 @@ std::string Wording::predicate(const Series& series, const std::string& values, 
                     symbol = series::symbol_of_unit(field.unit);
   const std::optional<double> number = number_from<double>(values);
   const bool measures = number && field.states.empty() && field.type != FieldType::boolean &&
-                        field.type != FieldType::text;
+                        field.type != FieldType::text && !condition.is_detector;
   // The unit says what a temperature is. A percentage could be many things.
   const bool is_plain =
       measures && (symbol == "°C" || symbol == "°F") && lower(what) == "temperature";

@@ -272,6 +272,9 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
         if (value.kind == Datum::Kind::text && columns.shape->traits[i].numeric &&
             !value.as_number())
           readings.back().words.push_back(fields[i].name);
+        if (!fields[i].unit.empty() && value.is_number() &&
+            (value.number() == 0 || value.number() == 1))
+          readings.back().amounts.push_back(fields[i].name);
       }
     }
   }
