@@ -5,6 +5,7 @@ set(features
   history
   consensus
   manage
+  labels
   formulas
   rules
   corrections
