@@ -24,6 +24,10 @@ std::string identifier_with_hash(std::string_view name) {
 
 }  // namespace
 
+std::string name_of_copy(const TableCopy& copy) {
+  return copy.replicated ? "table_" + identifier(copy.name) : copy.name;
+}
+
 std::int64_t Block::nanos(std::size_t at) const {
   const auto field = std::ranges::find(fields(), kNanosField, &Field::name);
   if (field == fields().end()) return 0;

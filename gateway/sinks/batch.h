@@ -86,7 +86,12 @@ struct TableCopy {
   std::string name;
   std::vector<Column> columns;
   std::vector<SqlValues> rows;
+  bool replicated = true;  // false for kLabelsTable, which the sink makes up itself
 };
+// The table with the labels of devices. The names of all other tables in an output have a prefix.
+inline constexpr char kLabelsTable[] = "device_labels";
+// Returns the name of a copy in an output.
+std::string name_of_copy(const TableCopy& copy);
 
 // Returns the name of a stream, field, table or column in an output. It has at most 48 letters,
 // digits, '_' and '-'. A name that had to change gets a hash as its suffix, so names stay distinct.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <optional>
 #include <set>
 #include <stop_token>
@@ -11,6 +12,8 @@
 #include "gateway/sinks/selection.h"
 
 namespace dunlin::gateway {
+
+struct SinkLabels;
 
 // One connection to the system that a sink feeds (docs/internals/sinks.md). One thread uses it.
 // That thread destroys it after any error, except when write() or replace() returns `exists` or
@@ -128,6 +131,9 @@ struct OutputUser {
   // in the sink's progress.db, and is empty at first. Saving is durable.
   std::function<Result<std::string>()> load_state = {};
   std::function<Result<void>(std::string_view)> save_state = {};
+  // Returns the present labels of devices, or null while they are unknown. It returns the same
+  // object until they change. Only heartbeat() and write() may call it.
+  std::function<std::shared_ptr<const SinkLabels>()> labels = {};
 };
 
 // A configured output, and how it wants to be fed.
@@ -149,6 +155,9 @@ struct OutputConfig {
   // Which values the output keeps of a point that is written again.
   enum class Keeps { last_write, any_write, each_write };
   Keeps keeps = Keeps::last_write;
+  // How the output gets the labels of devices: by write_table(), or from OutputUser::labels.
+  enum class LabelsAs { nothing, table, series };
+  LabelsAs labels_as = LabelsAs::nothing;
 };
 
 // A reading counts as dated in the future if its time is more than this ahead of the gateway's

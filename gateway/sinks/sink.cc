@@ -192,6 +192,7 @@ Result<void> Sink::poll_logs(bool all) {
     if (corrected || version != logs_->catalog_version()) backlog.retry(false);
   });
   if (first) review();
+  if (labels_changed_.exchange(false) || all || version != logs_->catalog_version()) read_labels();
   if (!all) return {};
   next_scan_ = now + kScanEvery + node::routine_pause(changed->size() / 4);
   if (const Result<void> found = find_losses(); !found.ok())
@@ -200,6 +201,18 @@ Result<void> Sink::poll_logs(bool all) {
   if (const Result<void> saved = save(); !saved.ok())
     complain("cannot save the sink's progress: " + saved.error().context);
   return {};
+}
+
+// Keeps the former labels while the tables cannot be read. The next scan tries again.
+void Sink::read_labels() {
+  using enum OutputConfig::LabelsAs;
+  if (config_.output.labels_as == nothing) return;
+  const Result<FleetLabels> fleet = FleetLabels::beside(log_path_);
+  if (!fleet.ok()) return;
+  SinkLabels labels = SinkLabels::of(*fleet, logs_->catalog().logs(), config_.filter.devices);
+  if (labels_ != nullptr && *labels_ == labels) return;
+  if (config_.output.labels_as == table) tables_.set_labels(labels.table());
+  labels_ = std::make_shared<const SinkLabels>(std::move(labels));
 }
 
 // Finds the waiting entries that have lost readings, even while the output is away.
@@ -570,6 +583,11 @@ void Sink::readings_stored() {
   if (!std::exchange(stored_, true)) wake_.notify_one();
 }
 
+void Sink::table_changed(const std::string& table) {
+  tables_.changed(table);
+  if (table.empty() || table == "fleet_labels") labels_changed_ = true;
+}
+
 void Sink::point_rewritten(const series::Rewrite& rewrite) {
   using enum OutputConfig::Keeps;
   if (config_.output.keeps == last_write || (config_.output.keeps == any_write && !rewrite.differs))
@@ -646,6 +664,7 @@ Result<std::unique_ptr<Output>> Sink::connect(const std::stop_token& stop) const
     const std::lock_guard saving(save_mutex_);
     return file_->set_text("output", state);
   };
+  user.labels = [this] { return labels_; };
   return config_.output.connect(user);
 }
 

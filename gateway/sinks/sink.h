@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <mutex>
 
@@ -9,6 +10,7 @@
 #include "common/series/corrections/rewrite.h"
 #include "gateway/sinks/backlog.h"
 #include "gateway/sinks/correcting.h"
+#include "gateway/sinks/sink_labels.h"
 #include "gateway/sinks/table_copies.h"
 
 namespace dunlin::gateway {
@@ -39,7 +41,7 @@ class Sink {
   // lists the sink's problems and tells which other gateways are connected.
   void run(const std::string& gateway, const std::stop_token& stop, node::NodeView* node = nullptr);
   void readings_stored();
-  void table_changed(const std::string& table) { tables_.changed(table); }
+  void table_changed(const std::string& table);  // "" stands for all tables
   // Sets SinkState::rewritten if the output may keep the replaced value.
   void point_rewritten(const series::Rewrite& rewrite);
 
@@ -65,6 +67,7 @@ class Sink {
   Result<void> step(const std::stop_token& stop);
   Result<void> open();
   Result<void> poll_logs(bool all);
+  void read_labels();
   Result<void> find_losses();
   Result<void> heartbeat();
   Result<void> erase();
@@ -93,6 +96,7 @@ class Sink {
   const std::string log_path_, folder_, filter_hash_;
   TableCopies tables_;
   Correcting correcting_{config_, log_path_};
+  std::atomic<bool> labels_changed_ = false;
 
   // Only the thread of run() uses these members.
   ProgressByLog at_start_;  // the progress of a new sink
@@ -122,6 +126,7 @@ class Sink {
   bool cut_off_ = false;  // other gateways feed the output, and this one has no broker
   Instant next_gateways_{};
   std::optional<Instant> absent_since_, copy_all_at_;
+  std::shared_ptr<const SinkLabels> labels_;  // null until they have been read
 
   mutable std::mutex save_mutex_;  // lock it before mutex_
   // Since when entries have been waiting, as last saved in the file. Guarded by save_mutex_.

@@ -9,6 +9,8 @@ namespace dunlin::gateway {
 namespace {
 
 constexpr std::size_t kCopyBytesMax = 256 << 20;
+// Stands for kLabelsTable among the replicated tables, none of which can have this name.
+constexpr char kLabelsAmongTables[] = "dunlin_device_labels";
 
 TableCopy::Type type_of_declared(std::string_view declared) {
   using enum TableCopy::Type;
@@ -139,6 +141,12 @@ Result<bool> update_rows(storage::Connection& db, TableCopy copy, const std::set
 void TableCopies::copy_all() {
   cursors_.clear();
   changed("");
+  if (labels_) changed(kLabelsAmongTables);
+}
+
+void TableCopies::set_labels(TableCopy labels) {
+  labels_ = std::move(labels);
+  changed(kLabelsAmongTables);
 }
 
 void TableCopies::changed(const std::string& table) {
@@ -146,7 +154,8 @@ void TableCopies::changed(const std::string& table) {
 }
 
 void TableCopies::changed(const std::string& table, Instant since) {
-  if (!table.empty() && !filter_.matches(table)) return;
+  if (!table.empty() && !filter_.matches(table == kLabelsAmongTables ? kLabelsTable : table))
+    return;
   const std::lock_guard lock(mutex_);
   Instant& earliest = changed_.try_emplace(table, since).first->second;
   earliest = std::min(earliest, since);
@@ -240,6 +249,13 @@ Result<bool> TableCopies::copy_one(Output& output,
     if (table.empty()) return false;
     if (owns(table)) break;
     cursors_.erase(table);
+  }
+  if (labels_ && table == kLabelsAmongTables) {
+    const Result<void> written = output.write_table(*labels_);
+    if (written.ok()) return true;
+    changed(table, since);
+    return {written.error().code,
+            "cannot write the table " + labels_->name + ": " + written.error().context};
   }
   // Open the file each time, because the gateway replaces it when it rebuilds the tables.
   Result<storage::Connection> db = storage::Connection::open(path_, SQLITE_OPEN_READONLY);

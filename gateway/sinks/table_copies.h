@@ -2,6 +2,7 @@
 
 #include <map>
 #include <mutex>
+#include <optional>
 
 #include "common/storage/sqlite.h"
 #include "gateway/sinks/sink_config.h"
@@ -19,6 +20,8 @@ class TableCopies {
 
   // Notes that a table has changed; "" stands for all tables. Any thread may call it.
   void changed(const std::string& table);
+  // Replaces the rows of kLabelsTable. It is always copied whole, and not before the first call.
+  void set_labels(TableCopy labels);
   // Schedules a whole copy of each table, because the output may have other rows than expected.
   void copy_all();
   // Copies one changed table that `owns` accepts. Returns whether it has tried one. After an error
@@ -44,6 +47,7 @@ class TableCopies {
   const Patterns filter_;
   std::string last_;                       // the table that was copied last; tables take turns
   std::map<std::string, Cursor> cursors_;  // a table without a cursor needs a whole copy
+  std::optional<TableCopy> labels_;
   mutable std::mutex mutex_;
   // The changed tables, and since when they have waited. Guarded by mutex_.
   std::map<std::string, Instant> changed_{{"", Instant()}};

@@ -27,6 +27,41 @@ bool is_other_start(std::uint32_t a, std::uint32_t b) {
   return std::max(a, b) - std::min(a, b) > 1;
 }
 
+// Gives the columns the types that they have in the tables of readings, because old versions join
+// only equal types.
+NativeBlock block_of_labels(const TableCopy& table) {
+  NativeBlock block;
+  block.rows = table.rows.size();
+  for (std::size_t i = 0; i < table.columns.size(); ++i) {
+    const bool is_id = table.columns[i].name == "node";
+    NativeBlock::Column& column =
+        block.add(table.columns[i].name, is_id ? "FixedString(32)" : "String");
+    for (const SqlValues& row : table.rows) {
+      const std::string text = query::plain_text(row[i]);
+      if (is_id) {
+        column.data += text;
+      } else {
+        column.add_text(text);
+      }
+    }
+  }
+  return block;
+}
+
+// Fails if a user's table or view has this name. `columns` has the definitions of ours.
+Result<void> check_own_table(Client& server, const std::string& name,
+                             const std::vector<std::string>& columns) {
+  DUNLIN_ASSIGN(const std::vector<Row> rows,
+                server.select("SELECT name, type FROM system.columns WHERE database = " +
+                                  literal(server.database()) + " AND table = " + literal(name),
+                              2));
+  std::set<std::string> found;
+  for (const Row& row : rows) found.insert(sql_name(row.cells[0]) + " " + row.cells[1]);
+  if (found.empty() || found == std::set(columns.begin(), columns.end())) return {};
+  return {Errc::invalid_argument,
+          "the database has another table or view of this name; rename or drop it"};
+}
+
 NativeBlock block_of(const TableCopy& table) {
   NativeBlock block;
   block.rows = table.rows.size();
@@ -186,16 +221,18 @@ class ClickHouse final : public Output {
 
   // Each server gets a whole copy of the table, so that queries can join it with local readings.
   Result<void> write_table(const TableCopy& table) override {
-    NativeBlock block = block_of(table);
+    NativeBlock block = table.replicated ? block_of(table) : block_of_labels(table);
     std::vector<std::string> columns;
     for (const auto& column : block.columns)
       columns.push_back(sql_name(column.name) + " " + column.type);
     const std::string layout = " (" + joined(columns) + ") ENGINE = MergeTree ORDER BY tuple()";
     // A server that dies in a DROP or a RENAME may keep the folder of a table that it no longer
     // knows, and then refuses that name. So temporary tables always get new names.
-    const std::string name = "table_" + identifier(table.name),
+    const std::string name = name_of_copy(table),
                       suffix = identifier(user_.writer) + "__" + std::to_string(utc_now()),
                       draft = "dunlin_new_" + suffix;
+    // Ask only one server, because change_copies() would give up on each that fails.
+    if (!table.replicated) DUNLIN_TRY(check_own_table(client_, name, columns));
     return change_copies([&](Client& server) -> Result<void> {
       const std::string present = server.table(name), next = server.table(draft),
                         old = server.table("dunlin_old_" + suffix);
@@ -432,7 +469,8 @@ OutputConfig read_clickhouse(config::Table& table, Duration timeout) {
           .answers_series = true,
           .replaces = true,
           .keeps_unconfirmed = true,
-          .keeps = OutputConfig::Keeps::each_write};
+          .keeps = OutputConfig::Keeps::each_write,
+          .labels_as = OutputConfig::LabelsAs::table};
 }
 
 }  // namespace dunlin::gateway

@@ -109,6 +109,8 @@ class Postgres final : public Output {
   // Deletes the rows of a copy that meet a condition, and adds the given rows.
   Result<void> replace_rows(const TableCopy& copy, const std::string& condition);
   Result<void> create_bookkeeping();
+  // Creates a table without columns if it is missing. Fails if a user has made one of this name.
+  Result<void> create_own_table(const std::string& name);
   // `removal` is SQL that deletes the rows that the batch replaces; "" if its entries are new.
   Result<void> try_write(const Batch& batch, const std::string& removal);
   Result<Refused> store(const Batch& batch, const std::string& removal);
@@ -353,8 +355,24 @@ Result<void> as_copy_result(const Result<PgConnection::Rows>& done) {
           done.error().context};
 }
 
+// The name has no prefix of ours, so a comment tells our table from one that we must not empty.
+Result<void> Postgres::create_own_table(const std::string& name) {
+  const std::string found = "to_regclass(" + pg_literal(name) + ")",
+                    mark = pg_literal("Written by Dunlin");
+  const std::string create = "BEGIN IF " + found + " IS NULL THEN CREATE TABLE " + name +
+                             " (); COMMENT ON TABLE " + name + " IS " + mark + "; END IF; END";
+  const Result<PgConnection::Rows> rows = db_->run(
+      db_->begin_change(pg_name(schema_)) + "DO " + pg_literal(create) +
+      "; COMMIT; SELECT starts_with(obj_description(" + found + ", 'pg_class'), " + mark + ")");
+  DUNLIN_TRY(as_copy_result(rows));
+  if (!rows->empty() && rows->back().at(0) == "t") return {};
+  return {Errc::invalid_argument,
+          "the schema has another table or view of this name; rename or drop it"};
+}
+
 Result<void> Postgres::write_table(const TableCopy& copy) {
-  const std::string name = copy_of(copy.name);
+  const std::string name = table(name_of_copy(copy));
+  if (!copy.replicated) DUNLIN_TRY(create_own_table(name));
   DUNLIN_ASSIGN(
       const auto present,
       db_->run(db_->begin_change(pg_name(schema_)) + "CREATE TABLE IF NOT EXISTS " + name +
@@ -416,7 +434,7 @@ Result<void> Postgres::remove_table(const std::string& name) {
 }
 
 Result<void> Postgres::replace_rows(const TableCopy& copy, const std::string& condition) {
-  const std::string name = copy_of(copy.name);
+  const std::string name = table(name_of_copy(copy));
   std::string columns, text;
   for (const TableCopy::Column& column : copy.columns)
     columns += (columns.empty() ? "" : ", ") + pg_name(pg_column(column));
@@ -485,7 +503,8 @@ OutputConfig read_postgresql(config::Table& table, Duration timeout) {
           .deletes = true,
           .takes_tables = true,
           .answers_series = true,
-          .replaces = true};
+          .replaces = true,
+          .labels_as = OutputConfig::LabelsAs::table};
 }
 
 }  // namespace dunlin::gateway

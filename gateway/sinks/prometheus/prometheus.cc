@@ -4,6 +4,7 @@
 #include "common/base/time/wall_clock.h"
 #include "gateway/remote_server.h"
 #include "gateway/sinks/output.h"
+#include "gateway/sinks/prometheus/label_series.h"
 #include "gateway/sinks/prometheus/markers.h"
 #include "gateway/sinks/prometheus/sharing.h"
 
@@ -22,9 +23,10 @@ struct Options {
   RemoteServer server;
   std::optional<RemoteServer> query;
   Duration settle;
-  // `limit` and `blind` outlive a connection, and only the sink's thread uses them.
+  // The next members outlive a connection, and only the sink's thread uses them.
   std::shared_ptr<SeriesLimit> limit;
   std::shared_ptr<int> blind = std::make_shared<int>(0);  // see the constructor of Markers
+  std::shared_ptr<LabelSeries::Running> running = std::make_shared<LabelSeries::Running>();
 };
 
 class RemoteWrite final : public Output {
@@ -41,6 +43,7 @@ class RemoteWrite final : public Output {
   Result<Heartbeat> heartbeat(bool) override {
     Heartbeat heartbeat{.others = others_,
                         .problem = options_.limit->maintain(user_.folder, utc_now())};
+    if (heartbeat.problem.empty()) heartbeat.problem = label_series_.problem();
     const std::int64_t now = utc_now() / 1'000'000;
     if (now <= last_marker_) return heartbeat;
     if (markers_) {
@@ -63,6 +66,7 @@ class RemoteWrite final : public Output {
       return {Errc::config,
               "query.url does not show the samples that url takes; let both name the same server "
               "and tenant, or raise settle"};
+    DUNLIN_TRY(label_series_.keep_up(user_.labels(), utc_now()));
     return heartbeat;
   }
 
@@ -81,6 +85,7 @@ class RemoteWrite final : public Output {
       DUNLIN_TRY(deliver(rest.first(size), samples));
       rest = rest.subspan(size);
     }
+    if (const auto labels = user_.labels()) DUNLIN_TRY(label_series_.cover(batch, *labels, now));
     if (markers_)
       markers_->entries_written(std::max(utc_now() / 1'000'000, last_marker_) + 1, batch.entries);
     if (sharing_) sharing_->written(batch.entries);
@@ -158,6 +163,7 @@ class RemoteWrite final : public Output {
   // `markers_` and `sharing_` are empty unless the configuration sets query.url.
   std::optional<Markers> markers_;
   std::optional<Sharing> sharing_;
+  LabelSeries label_series_{std::bind_front(&RemoteWrite::post, this), *options_.running};
   std::vector<Writer> others_;
   std::int64_t last_marker_ = 0;
   int requests_left_ = 0;
@@ -185,7 +191,8 @@ OutputConfig read_prometheus(config::Table& table, Duration timeout) {
           },
           .batch_readings = 20'000,
           .gather = std::chrono::seconds(1),
-          .keeps = OutputConfig::Keeps::any_write};
+          .keeps = OutputConfig::Keeps::any_write,
+          .labels_as = OutputConfig::LabelsAs::series};
 }
 
 }  // namespace dunlin::gateway
