@@ -7,6 +7,7 @@
 #include "cli/client/selection.h"
 #include "cli/commands/completeness.h"
 #include "common/base/os/files.h"
+#include "common/base/text/json.h"
 #include "common/base/text/text.h"
 #include "common/base/time/time_parser.h"
 #include "common/base/time/time_zone.h"
@@ -20,13 +21,30 @@ namespace {
 struct ExportOptions {
   std::string every, aggregate, fill, hold, delimiter, decimal;
   std::string from, to, timezone, format = "csv", compression = "none";
-  std::vector<std::string> devices, tags, group_by;
+  std::vector<std::string> devices, labels, tags, group_by;
 };
 
 Result<void> print_compressed(std::string_view text, const std::string& compression) {
   daemon::print_text(query::compressed(text, compression));
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return {};
   return {Errc::io, "cannot write to standard output: " + last_os_error()};
+}
+
+// Returns the devices whose readings the export may need; none stands for all.
+Result<std::vector<std::string>> awaited_devices(const ExportOptions& options,
+                                                 const Target& target) {
+  if (options.labels.empty() || !options.devices.empty()) return options.devices;
+  DUNLIN_ASSIGN(const RowSource node, open_rows(target));
+  query::RowWriter rows(query::RowWriter::Format::json);
+  std::string sql = "SELECT DISTINCT node FROM device_labels WHERE label IN (?";
+  for (std::size_t i = 1; i < options.labels.size(); ++i) sql += ", ?";
+  DUNLIN_TRY(node(sql + ")", SqlValues(options.labels.begin(), options.labels.end()), rows));
+  DUNLIN_ASSIGN(const SqlResult table, rows_in(parse_json(rows.finish())));
+  DUNLIN_ASSIGN(const NamedColumn id, column_of(table, "node"));
+  std::vector<std::string> nodes;
+  nodes.reserve(table.rows.size());
+  for (const SqlValues& row : table.rows) nodes.push_back(id.text(row));
+  return nodes;
 }
 
 // Also adds to `question` what the export will read.
@@ -36,6 +54,7 @@ Result<nlohmann::json> export_request(const ExportOptions& options, const NodeAr
       {"stream", args.stream},        {"original", args.original},
       {"devices", options.devices},   {"every", options.every},
       {"timezone", options.timezone}, {"format", args.format == "json" ? "jsonl" : options.format}};
+  if (!options.labels.empty()) request["labels"] = options.labels;
   if (!options.delimiter.empty())
     request["delimiter"] = options.delimiter == "tab" ? "\t" : options.delimiter;
   if (!options.decimal.empty()) request["decimal"] = options.decimal;
@@ -67,7 +86,8 @@ Result<nlohmann::json> export_request(const ExportOptions& options, const NodeAr
       return {Errc::invalid_argument, "write --every like 10s, 15m, 1h, 1d, 1w, 1mo or 1y"};
     range = {periods.start_of(range.first), periods.bucket_at(range.last).last};
   }
-  question.add({std::span(&args.stream, 1), options.devices, range.first, range.last});
+  DUNLIN_ASSIGN(const std::vector<std::string> devices, awaited_devices(options, args.node));
+  question.add({std::span(&args.stream, 1), devices, range.first, range.last});
   if (!options.aggregate.empty()) DUNLIN_TRY(query::parse_aggregate(options.aggregate));
   std::string tags;
   for (const std::string& tag : options.group_by) tags += (tags.empty() ? "" : ",") + tag;
@@ -87,10 +107,12 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
   DUNLIN_ASSIGN(const Exporter read,
                 open_export(args.node, !options.every.empty() && options.timezone != "local"));
   CompletenessCheck completeness(args);
-  if (completeness.waits()) {  // do not wait for a misspelt stream
-    const Result<void> found =
-        read({{"stream", args.stream}, {"original", args.original}, {"last", 0}},
-             [](std::string_view, std::int64_t) { return Result<void>(); });
+  if (completeness.waits()) {  // do not wait for a misspelt stream or label
+    const Result<void> found = read({{"stream", args.stream},
+                                     {"original", args.original},
+                                     {"labels", options.labels},
+                                     {"last", 0}},
+                                    [](std::string_view, std::int64_t) { return Result<void>(); });
     if (!found.ok() && found.error().code == Errc::invalid_argument) return found.error();
   }
   DUNLIN_TRY(completeness.ask(question));
@@ -146,6 +168,10 @@ void add_export_command(CLI::App& app, Command& chosen) {
                       "Read times, begin periods, and write CSV in this zone, such as "
                       "Europe/Berlin (default: UTC)");
   command->add_option("--device", options->devices, "Print only this device; repeat it for several")
+      ->allow_extra_args(false);
+  command
+      ->add_option("--label", options->labels,
+                   "Print only the devices that have this label now; repeat it for any of several")
       ->allow_extra_args(false);
   command
       ->add_option("--tag", options->tags,

@@ -9,6 +9,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/query/aggregate_scan.h"
+#include "common/query/export/labelled.h"
 #include "common/query/export/spreadsheet.h"
 #include "common/query/output/export_format.h"
 #include "common/query/views.h"
@@ -33,11 +34,12 @@ struct Position {
   // The first page sets the other members.
   UtcMicros first = 0, last = 0;  // the times of the stream
   bool one_device = false;
-  std::size_t logs = 0;     // how many the catalog has
-  std::uint32_t names = 0;  // a hash of the columns, and of the devices of those logs
+  std::size_t logs = 0;        // how many the catalog has
+  std::uint32_t names = 0;     // a hash of the columns, and of the devices of those logs
+  std::uint32_t labelled = 0;  // a hash of the devices with the selected labels
 };
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Position, device, time, width, first, last, one_device, logs,
-                                   names)
+                                   names, labelled)
 
 // Returns the tags by name, and then the fields with the oldest first. Fields with several types
 // count as doubles. A name that is a tag and a field appears once, as a tag. Adds the fields that
@@ -96,6 +98,7 @@ struct ExportPage {
   Result<void> parse(const json& asked);
   Result<void> open(Snapshot& snapshot);
   Result<void> open_computed(Snapshot& snapshot);
+  Result<void> select_by_labels(Reader& reader);
   Result<void> select_by_names();
   Result<void> select_devices(Snapshot& snapshot);
   Result<void> warn_of_unknown_times(Snapshot& snapshot) const;
@@ -112,7 +115,7 @@ struct ExportPage {
 
   std::size_t page_bytes = 0;
   SeriesRequest request;
-  Texts wanted_devices;
+  Texts wanted_devices, wanted_labels;
   std::string format_name;
   std::optional<TimeZone> zone;
   CsvDialect dialect;
@@ -120,6 +123,7 @@ struct ExportPage {
   bool original = false, is_first = true, is_last = true;
   Position at;
 
+  LabelledDevices labelled;
   ChosenFields fields;
   const ComputedValue* computed = nullptr;
   std::optional<ExportFormat> format;
@@ -137,6 +141,7 @@ Result<void> ExportPage::parse(const json& asked) try {
   for (const auto& [key, values] : asked.value("tags", std::map<std::string, Texts>()))
     request.where.push_back({key, values});
   wanted_devices = asked.value("devices", Texts());
+  wanted_labels = asked.value("labels", Texts());
   original = asked.value("original", false);
   format_name = asked.value("format", "csv");
   if (format_name != "csv" && format_name != "jsonl" && format_name != "line")
@@ -237,11 +242,24 @@ Result<void> ExportPage::open_computed(Snapshot& snapshot) {
   return {};
 }
 
+Result<void> ExportPage::select_by_labels(Reader& reader) {
+  if (wanted_labels.empty()) return {};
+  DUNLIN_TRY(reader.scan(kPageTimeMax, [this](Snapshot& snapshot) -> Result<void> {
+    DUNLIN_ASSIGN(labelled, LabelledDevices::of(snapshot, wanted_labels));
+    return {};
+  }));
+  const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(joined(labelled.nodes())));
+  if (std::exchange(at.labelled, hash) == hash || is_first) return {};
+  return {Errc::closed, "labels have changed during the export; export it again"};
+}
+
 Result<void> ExportPage::select_by_names() {
   for (const std::string& wanted : wanted_devices)
     (NodeId::from_string(wanted).ok() ? request.nodes : request.names).push_back(wanted);
-  if (request.nodes.empty() || request.names.empty()) return {};
-  return {Errc::invalid_argument, "select the devices all by name, or all by id"};
+  if (!request.nodes.empty() && !request.names.empty())
+    return {Errc::invalid_argument, "select the devices all by name, or all by id"};
+  labelled.narrow(request.nodes);
+  return {};
 }
 
 Result<void> ExportPage::select_devices(Snapshot& snapshot) {
@@ -259,6 +277,7 @@ Result<void> ExportPage::select_devices(Snapshot& snapshot) {
       if (std::ranges::none_of(wanted_devices, is_it)) continue;
       request.nodes.push_back(log.node);
     }
+    if (!labelled.has(log.node)) continue;
     devices.emplace(log.name, log.node);
     const Catalog::Shape& shape = *log.definitions->at(id);
     if (!snapshot.catalog->over_quota().contains(log.log.node)) continue;
@@ -277,6 +296,7 @@ Result<void> ExportPage::select_devices(Snapshot& snapshot) {
       return {Errc::invalid_argument, "no device " + wanted + " has the stream " + request.stream +
                                           config::did_you_mean(wanted, known)};
   }
+  labelled.narrow(request.nodes);
   if (is_first) at.one_device = authors.size() == 1;
   return {};
 }
@@ -661,6 +681,7 @@ Result<std::string> export_page(Reader& reader, const json& asked, std::size_t p
   } else {
     DUNLIN_TRY(page.parse(request));
     DUNLIN_TRY(reader.show_originals(page.original));
+    DUNLIN_TRY(page.select_by_labels(reader));
     DUNLIN_ASSIGN(const std::optional<View> view, find_view(reader, page.request.stream));
     DUNLIN_TRY(view ? page.add_view(reader, *view) : page.add_stream(reader));
   }

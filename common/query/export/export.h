@@ -11,7 +11,8 @@ namespace dunlin::query {
 // of its own, so the caller may pause between pages for any time.
 //
 // Errors: those of AggregateScan, `invalid_argument` for the request, `unsupported` for fields
-// beyond Catalog::kColumnsMax, and `closed` if columns or devices' names change between pages.
+// beyond Catalog::kColumnsMax, and `closed` if columns, devices' names or the devices with the
+// selected labels change between pages.
 Result<std::string> export_page(Reader& reader, const nlohmann::json& request,
                                 std::size_t page_bytes);
 

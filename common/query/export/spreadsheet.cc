@@ -7,6 +7,7 @@
 #include "common/core/log/points.h"
 #include "common/query/computed.h"
 #include "common/query/declared_names.h"
+#include "common/query/export/labelled.h"
 #include "common/query/sql/statement.h"
 #include "common/query/views.h"
 
@@ -137,12 +138,9 @@ class WideExport {
         return {Errc::invalid_argument, "no device with readings is called " + device};
       request.nodes.push_back(own.empty() ? logs[0]->node : own[0].node);
     }
-    if (const Words labels = asked.value("labels", Words()); !labels.empty()) {
-      const Words named = std::exchange(request.nodes, {NodeId().to_string()});
-      for (const auto& [node, own] : context.labels->only({labels.begin(), labels.end()}).by_node) {
-        if (named.empty() || std::ranges::count(named, node) > 0) request.nodes.push_back(node);
-      }
-    }
+    DUNLIN_ASSIGN(const auto labelled,
+                  LabelledDevices::of(context, asked.value("labels", Words())));
+    labelled.narrow(request.nodes);
     return {};
   }
 
@@ -316,6 +314,8 @@ Result<Spreadsheet> export_wide(Reader& reader, const json& request) try {
 }
 
 Result<Spreadsheet> export_query(Reader& reader, const json& request) try {
+  if (!request.value("labels", Words()).empty())
+    return {Errc::invalid_argument, "labels cannot filter a query; join the table device_labels"};
   DUNLIN_ASSIGN(const std::optional<TimeZone> zone, zone_in(request));
   DUNLIN_ASSIGN(const CsvDialect dialect, dialect_in(request));
   DUNLIN_TRY(reader.show_originals(request.value("original", false)));
