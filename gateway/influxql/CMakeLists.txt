@@ -6,6 +6,6 @@ dunlin_library(influxql
   DEPS dunlin::api dunlin::query dunlin::retention
   PRIVATE_DEPS dunlin::formats dunlin::format_table)
 dunlin_library(gateway_influxql
-  SOURCES feature.cc
+  SOURCES feature.cc promql_advice.cc
   DEPS dunlin::gateway_corrections dunlin::influxql
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

@@ -13,6 +13,7 @@
 #include "gateway/corrections/endpoints.h"
 #include "gateway/influxql/deletion.h"
 #include "gateway/influxql/influxql.h"
+#include "gateway/influxql/promql_advice.h"
 
 namespace dunlin::gateway {
 
@@ -367,6 +368,7 @@ Feature influxql_feature(config::Table&) {
                     std::bind_front(&InfluxEndpoints::answer, &endpoints));
     api::add_influx_buckets(context, api_of(context).queries(),
                             std::bind_front(&InfluxEndpoints::open, &endpoints));
+    add_promql_advice(context);
     return {};
   }};
 }
