@@ -2,6 +2,10 @@ global:
   scrape_interval: 15s
   evaluation_interval: 15s
 
+storage:
+  tsdb:
+    out_of_order_time_window: 30d  # takes a device's backlog for as long as Prometheus keeps samples
+
 rule_files: [/etc/prometheus/rules/*.yml]
 
 scrape_configs:

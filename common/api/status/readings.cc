@@ -209,7 +209,7 @@ std::vector<Problem> Readings::add_to(MetricsPage& page, UtcMicros now) {
     add_stream(stream, all ? std::vector<std::string>{"*"} : fields, found);
   }
   std::vector<Problem> problems = found.problems();
-  // Compose's configuration names all streams. A large fleet then has too many, through no mistake.
+  // A fleet whose configuration names all streams may outgrow the page, through no mistake.
   for (Problem& each : problems) each = notice_unless(!fields_.contains("*"), each);
   found.move_to(page);
   return problems;

@@ -460,7 +460,11 @@ Result<Document> Document::load(const Source& source, Mistake* syntax_error) {
   const bool has_file = !source.path.empty();
   DUNLIN_ASSIGN(Tree tree,
                 has_file ? parse_file(source.path, syntax_error) : parse_toml("", "defaults"));
-  for (const std::string& path : has_file ? drop_ins(source.path) : std::vector<std::string>()) {
+  std::vector<std::string> further = has_file ? drop_ins(source.path) : std::vector<std::string>();
+  for (const auto& [variable, path] : source.environment) {
+    if (variable == "DUNLIN_EXTRA_CONFIG" && !path.empty()) further.push_back(path);
+  }
+  for (const std::string& path : further) {
     DUNLIN_ASSIGN(Tree later, parse_file(path, syntax_error));
     merge(tree, std::move(later));
   }

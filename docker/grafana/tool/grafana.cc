@@ -264,7 +264,7 @@ std::string grafana_json(const Dashboard& dashboard) {
       {"graphTooltip", 1},
       {"refresh", "30s"},
       {"timezone", "browser"},
-      {"time", {{"from", "now-6h"}, {"to", "now"}}},
+      {"time", {{"from", "now-" + dashboard.range}, {"to", "now"}}},
       {"annotations", {{"list", ordered_json::array()}}},
       {"links", ordered_json::array({{{"title", "Dunlin"},
                                       {"type", "dashboards"},

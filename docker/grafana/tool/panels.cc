@@ -56,9 +56,9 @@ std::optional<Step> step_of(const std::string& text) {
 Series series_of(Table& table, bool of_gateway) {
   if (of_gateway) return {.name = table.text("name"), .influxql = table.required_text("influxql")};
   Series series{.metric = table.required_text("metric")};
-  series.form = one_of<Form>(
-      table, "as",
-      {"value", "magnitude", "rate", "increase", "age", "left", "buckets", "quantile"});
+  series.form = one_of<Form>(table, "as",
+                             {"value", "magnitude", "rate", "increase", "age", "left", "buckets",
+                              "quantile", "newest", "newest_age"});
   if (series.form == Form::quantile) series.quantile = table.real("quantile", 0.5, 0, 1);
   series.where = matchers(table.table("where"));
   for (const std::string& text : table.texts("combine")) {
@@ -98,6 +98,7 @@ Dashboard dashboard_of(Table& table) {
                       table.required_text("about"),
                       {},
                       {}};
+  dashboard.range = table.text("range", dashboard.range);
   if (table.has("choice")) {
     Table choice = table.table("choice");
     dashboard.choice = Choice{

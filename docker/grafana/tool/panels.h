@@ -13,8 +13,20 @@ namespace dunlin::grafana {
 
 // How a panel transforms a metric. `rate` is the growth per second, `increase` the growth over the
 // visible time range. `age` and `left` are the time since and until a timestamp. `buckets` and
-// `quantile` take a histogram, whose name is given without the suffix _bucket.
-enum class Form : std::uint8_t { value, magnitude, rate, increase, age, left, buckets, quantile };
+// `quantile` take a histogram, whose name is given without the suffix _bucket. `newest` and
+// `newest_age` take dunlin_reading, and give each sensor's last value within a day, or its age.
+enum class Form : std::uint8_t {
+  value,
+  magnitude,
+  rate,
+  increase,
+  age,
+  left,
+  buckets,
+  quantile,
+  newest,
+  newest_age
+};
 
 struct Matcher {
   std::string label;
@@ -94,6 +106,7 @@ struct Dashboard {
   std::optional<Choice> choice;
   std::vector<Row> rows;
   std::vector<Variable> variables = {};
+  std::string range = "6h";  // the time that it shows at first
 };
 
 // Parses dashboards. Returns `config` with all errors and their lines.

@@ -39,11 +39,47 @@ std::string selector(const Series& series) {
   return where.empty() ? out : out + "{" + where + "}";
 }
 
+// Selects readings under both names that a scrape may give them.
+std::string any_reading(const Series& series) {
+  Series both{.metric = "", .where = series.where};
+  const std::string where = selector(both);
+  return R"({__name__=~"dunlin_reading(_latest)?")" +
+         (where.empty() ? "}" : ", " + where.substr(1));
+}
+
+// A scrape repeats the newest value, and gives its time in a second metric. A sink writes each
+// reading once, so Prometheus's own lookback would lose a slow sensor after five minutes. Where
+// both exist, the sink's series count.
+std::string newest(const Series& series) {
+  const std::string reading = selector(series);
+  const std::string time =
+      selector({.metric = "dunlin_reading_timestamp_seconds", .where = series.where});
+  const bool age = series.form == Form::newest_age;
+  // timestamp() takes no range. The step is shorter than the lookback, so it misses no last sample.
+  std::string sent =
+      age ? "(timestamp(" + reading + ") or max_over_time(timestamp(" + reading + ")[1d:4m]))"
+          : "last_over_time(" + reading + "[1d])";
+  sent += " unless last_over_time(" + time + "[1d])";
+  // Leaves out the former names of devices.
+  sent +=
+      " unless on (node, name) (last_over_time(dunlin_node_info[1d]) and on (node) dunlin_node_info"
+      " unless on (node, name) dunlin_node_info)";
+  const std::string scraped = "max without (instance, job, program) (" +
+                              (age ? time : any_reading(series) + " and " + time) + ")";
+  // Grafana's automatic legend shows all labels, so shorten the id.
+  const std::string all = "label_replace((" + sent + ") or on (node, stream, field) " + scraped +
+                          R"re(, "node", "$1", "node", "(.{8}).*"))re";
+  return age ? "time() - " + all : all;
+}
+
 std::string formed(const Series& series) {
   const std::string of = selector(series);
   switch (series.form) {
     case Form::value:
-      return of;
+      return series.metric == "dunlin_reading" ? any_reading(series) : of;
+    case Form::newest:
+    case Form::newest_age:
+      return newest(series);
     case Form::magnitude:
       return "abs(" + of + ")";
     case Form::rate:

@@ -100,6 +100,8 @@ fleet_works() {
   becomes "Grafana's data source has them" prints ',7' influxql "SELECT sum(level) FROM $1"
   becomes "PostgreSQL has them once" prints yes inside postgresql psql -Atc \
     "SELECT 'yes' FROM dunlin.stream_$1 HAVING sum(level) = 7"
+  becomes "Prometheus has them once" prometheus_has \
+    "sum(sum_over_time(dunlin_reading{stream=\"$1\"}[1h])) == 7"
   inside server dunlin rule add "$1" "$1.level > 8" >/dev/null
   becomes "a new rule fires for the old device" fires "$1" pond
   becomes "the first rule fires for the new device" fires fresh "$1"
