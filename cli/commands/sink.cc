@@ -43,6 +43,30 @@ Result<std::string> sink_parameters(const NodeArguments& args, SinkArguments& gi
   return "?name=" + given.name + "&from=" + std::to_string(std::max<UtcMicros>(from, 0));
 }
 
+// Returns the lines that follow the table of sinks: their problems, and their last refusals.
+Result<std::string> problems_of_sinks(const SqlResult& table) {
+  DUNLIN_ASSIGN(const NamedColumn sink, column_of(table, "sink"));
+  DUNLIN_ASSIGN(const NamedColumn problem, column_of(table, "problem"));
+  DUNLIN_ASSIGN(const NamedColumn refused, column_of(table, "refused_readings"));
+  DUNLIN_ASSIGN(const NamedColumn reason, column_of(table, "refused_reason"));
+  DUNLIN_ASSIGN(const NamedColumn refused_at, column_of(table, "refused_at"));
+  std::string lines;
+  for (const SqlValues& row : table.rows) {
+    const auto add = [&](const std::string& text) {
+      lines += query::printable(sink.text(row) + ": " + text) + "\n";
+    };
+    const Result<UtcMicros> time = refused_at.integer(row);
+    // A recent refusal is the sink's problem, too.
+    const bool repeats = time.ok() && problem.text(row).ends_with(reason.text(row));
+    if (!problem.text(row).empty() && !repeats) add(problem.text(row));
+    if (!time.ok()) continue;
+    DUNLIN_ASSIGN(const std::int64_t count, refused.integer(row));
+    add(count_of(count, "reading was", "readings were") + " refused, last at " +
+        utc_second_text(*time) + ": " + reason.text(row));
+  }
+  return lines;
+}
+
 Result<int> list_sinks(const NodeArguments& args) {
   DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/sinks"));
   std::string problems;
@@ -51,18 +75,14 @@ Result<int> list_sinks(const NodeArguments& args) {
       std::puts("The gateway has no [[sink]].");
       return kOk;
     }
-    DUNLIN_ASSIGN(const NamedColumn sink, column_of(table, "sink"));
-    DUNLIN_ASSIGN(const NamedColumn problem, column_of(table, "problem"));
-    for (const SqlValues& row : table.rows) {
-      if (!problem.text(row).empty())
-        problems += query::printable(sink.text(row) + ": " + problem.text(row)) + "\n";
-    }
-    DUNLIN_ASSIGN(table, select_columns(table, {"sink", "type", "state", "gateways", "lag_seconds",
-                                                "waiting_entries", "replay_entries",
-                                                "skipped_entries", "lost_entries"}));
+    DUNLIN_ASSIGN(problems, problems_of_sinks(table));
+    DUNLIN_ASSIGN(table,
+                  select_columns(table, {"sink", "type", "state", "gateways", "lag_seconds",
+                                         "waiting_entries", "replay_entries", "skipped_entries",
+                                         "lost_entries", "refused_readings"}));
     // A terminal is narrow, so it gets shorter headings.
     table.columns = {"sink",    "type",      "state",   "gateways", "lag_seconds",
-                     "waiting", "replaying", "skipped", "lost"};
+                     "waiting", "replaying", "skipped", "lost",     "refused"};
   }
   DUNLIN_TRY(print_devices(std::move(table), args.format));
   if (!problems.empty()) std::fputs(("\n" + coloured(Colour::yellow, problems)).c_str(), stdout);
@@ -111,8 +131,8 @@ Result<int> check_one_sink(const NodeArguments& args, SinkArguments given) {
           " too many. To replace its rows, run " + replay + " --again`.");
   say("refused", Colour::red,
       "The output refused " + readings("refused") +
-          ", or some of their values. The gateway's log "
-          "says why. When you have removed the cause, run " +
+          ", or some of their values. `dunlin sink list` "
+          "gives the last reason. When you have removed the cause, run " +
           replay + " --again`.");
   say("lost_entries", Colour::red,
       "The gateway had to delete " + count_of(sums["lost_entries"], "log entry", "log entries") +

@@ -505,6 +505,24 @@ paths:
       responses:
         "200": {description: The keys of a bucket., content: {text/csv: {schema: {type: string}}}}
         "400": {$ref: "#/components/responses/InfluxError"}
+  /api/v1/query:
+    get:
+      operationId: getPromql
+      tags: [influxdb, gateway]
+      security: []
+      summary: Refuses PromQL, and tells the user to choose InfluxQL.
+      responses: &promql
+        "200":
+          description: The same error for the query 1+1, with which Grafana tests a data source.
+          content: {application/json: {schema: {type: object, required: [status, error]}}}
+        "400": {$ref: "#/components/responses/InfluxError"}
+    post: {operationId: postPromql, tags: [influxdb, gateway], security: [], summary: Refuses PromQL., responses: *promql}
+  /api/v1/query_range:
+    get: {operationId: getPromqlRange, tags: [influxdb, gateway], security: [], summary: Refuses PromQL., responses: *promql}
+    post: {operationId: postPromqlRange, tags: [influxdb, gateway], security: [], summary: Refuses PromQL., responses: *promql}
+  /metrics/api/v1/query:
+    get: {operationId: getPromqlBelowMetrics, tags: [influxdb, gateway], security: [], summary: Refuses PromQL., responses: *promql}
+    post: {operationId: postPromqlBelowMetrics, tags: [influxdb, gateway], security: [], summary: Refuses PromQL., responses: *promql}
   /api/v2/dbrps:
     get:
       operationId: listMappings

@@ -44,6 +44,7 @@ bool Backlog::is_idle(const Log& log) {
   const Progress& progress = log.progress;
   return !log.waits_since && !log.aside_since && !log.adopted_until && log.aside.empty() &&
          progress.to_erase.empty() && progress.lost.empty() && progress.refused.readings == 0 &&
+         progress.objected.readings == 0 &&
          without(log.stored.held, without(progress.taken, progress.skipped)).empty() &&
          progress.undelivered(log.stored.released).empty();
 }
@@ -222,6 +223,38 @@ std::map<NodeId, std::uint64_t> Backlog::refused_readings() const {
   return readings;
 }
 
+void Backlog::objected(const Batch& batch) {
+  for (const auto& [stream, blocks] : batch.streams) {
+    for (const Block& block : blocks) {
+      RefusedReadings& known = log_of(block.log->log).progress.objected;
+      if (!known.entries.contains(block.part.seq))
+        known.readings += block.part.end - block.part.begin;
+    }
+  }
+  for (const auto& [id, entries] : batch.entries)
+    log_of(id).progress.objected.entries.insert(entries);
+}
+
+void Backlog::accepted(const Batch& batch) {
+  for (const auto& [stream, blocks] : batch.streams) {
+    for (const Block& block : blocks) {
+      RefusedReadings& known = log_of(block.log->log).progress.objected;
+      if (known.entries.contains(block.part.seq))
+        known.readings -=
+            std::min<std::uint64_t>(known.readings, block.part.end - block.part.begin);
+    }
+  }
+  for (const auto& [id, entries] : batch.entries)
+    log_of(id).progress.objected.entries.erase(entries);
+}
+
+std::uint64_t Backlog::refused_total() const {
+  std::uint64_t readings = 0;
+  for (const auto& [id, log] : active_)
+    readings += log.progress.refused.readings + log.progress.objected.readings;
+  return readings;
+}
+
 Entries Backlog::to_erase(std::size_t logs_max) {
   Entries entries;
   auto next = active_.upper_bound(erased_last_);
@@ -342,6 +375,11 @@ Backlog::Totals Backlog::review(Instant now) {
   });
   for (auto& [id, log] : active_) {
     const Progress& progress = log.progress;
+    // Another gateway may have delivered these entries, or retention may have deleted them.
+    if (RefusedReadings& objected = log.progress.objected; objected != RefusedReadings()) {
+      objected.entries = progress.undelivered(both(objected.entries, log.stored.held));
+      if (objected.entries.empty()) objected = {};
+    }
     if (log.adopted_until && now >= *log.adopted_until) log.adopted_until.reset();
     if (log.aside_since && now - *log.aside_since >= kSetAsideFor)
       log.overdue.insert(std::exchange(log.aside, {}));

@@ -50,6 +50,12 @@ class Backlog {
   void refused(const LogId& log, const RefusedReadings& refused);
   // Returns the numbers of such readings, by device.
   std::map<NodeId, std::uint64_t> refused_readings() const;
+  // Notes that the output has objected to a batch, or has taken it. However often the sink tries,
+  // a reading counts once.
+  void objected(const Batch& batch);
+  void accepted(const Batch& batch);
+  // Returns how many readings the output lacks because it has refused them or objected to them.
+  std::uint64_t refused_total() const;
   void erased(const Entries& entries);
   // Notes that another gateway has delivered entries of this log first. If we have adopted the log,
   // we leave it to its owner again.

@@ -39,6 +39,27 @@ constexpr std::chrono::seconds kCheckTimeout{50}, kArchiveTimeout{10};
 
 constexpr Duration kSinkLagMax = std::chrono::minutes(10);  // as in docker/prometheus/rules
 
+// Prometheus would add up the sink's and the scrape's series of a sensor if they had one name. So
+// this gives another name to the page's values of all streams that go to Prometheus by a sink.
+void rename_sent_readings(const std::vector<SinkConfig>& sinks, telemetry::MetricsPage& page) {
+  using Family = telemetry::MetricsPage::Family;
+  const auto scraped = std::ranges::find(page.families, "dunlin_reading", &Family::name);
+  if (scraped == page.families.end()) return;
+  const auto stays = [&](const auto& sample) {
+    return std::ranges::none_of(sample.second, [&](const auto& label) {
+      return label.first == "stream" && std::ranges::any_of(sinks, [&](const SinkConfig& sink) {
+               return sink.type == "prometheus" && sink.filter.takes_stream(label.second);
+             });
+    });
+  };
+  auto& samples = scraped->samples;
+  const auto sent = std::stable_partition(samples.begin(), samples.end(), stays);
+  if (sent == samples.end()) return;
+  page.gauge("dunlin_reading_latest", "Newest value of a field whose readings a sink sends.")
+      .samples.assign(std::make_move_iterator(sent), std::make_move_iterator(samples.end()));
+  samples.erase(sent, samples.end());
+}
+
 // All sinks of a gateway, and their HTTP endpoints. Thread-safe.
 class Sinks {
  public:
@@ -120,6 +141,7 @@ Result<void> Sinks::start(Context& context) {
 }
 
 void Sinks::add_metrics(telemetry::MetricsPage& page) const {
+  rename_sent_readings(configs_, page);
   std::vector<SinkState> states;
   for (const std::unique_ptr<Sink>& sink : sinks_) states.push_back(sink->state());
   const auto add = [&](telemetry::MetricsPage::Family& family, auto value) {
@@ -210,7 +232,8 @@ Result<UtcMicros> Sinks::from_of(const http::Request& request) const {
 
 Result<SqlResult> Sinks::list() const {
   SqlResult out{{"sink", "type", "state", "gateways", "lag_seconds", "waiting_entries",
-                 "replay_entries", "skipped_entries", "lost_entries", "problem"}};
+                 "replay_entries", "skipped_entries", "lost_entries", "problem", "refused_readings",
+                 "refused_reason", "refused_at"}};
   const auto number = [](std::uint64_t value) { return static_cast<std::int64_t>(value); };
   for (const std::unique_ptr<Sink>& sink : sinks_) {
     const SinkState state = sink->state();
@@ -223,7 +246,12 @@ Result<SqlResult> Sinks::list() const {
                                               : "down",
                         number(state.gateways), std::int64_t{state.lag / std::chrono::seconds(1)},
                         number(state.waiting_entries), number(state.replay_entries),
-                        number(state.skipped_entries), number(state.lost_entries), problem});
+                        number(state.skipped_entries), number(state.lost_entries), problem,
+                        number(state.missing_by_refusal), SqlValue(), SqlValue()});
+    if (state.missing_by_refusal == 0 || state.refused_at == 0) continue;
+    SqlValues& row = out.rows.back();
+    row[row.size() - 2] = state.refusal;
+    row.back() = state.refused_at;
   }
   return out;
 }

@@ -16,6 +16,8 @@ namespace {
 constexpr IntervalSet Progress::* kSavedSets[] = {
     &Progress::taken,    &Progress::skipped, &Progress::replayed, &Progress::to_erase,
     &Progress::replaced, &Progress::lost,    &Progress::partial};
+// These may follow.
+constexpr RefusedReadings Progress::* kSavedRefusals[] = {&Progress::refused, &Progress::objected};
 
 constexpr char kProgressSchema[] =
     "CREATE TABLE logs(node BLOB, epoch INTEGER, track INTEGER, rollbacks INTEGER, entries BLOB,"
@@ -120,9 +122,11 @@ Result<void> ProgressFile::write_rows(const ProgressByLog& changed) {
     Bytes entries;
     CborWriter writer(entries);
     for (const auto set : kSavedSets) encode_intervals(writer, progress.*set);
-    if (progress.refused.readings > 0) {
-      encode_intervals(writer, progress.refused.entries);
-      writer.uint(progress.refused.readings);
+    if (progress.refused.readings > 0 || progress.objected.readings > 0) {
+      for (const auto refusals : kSavedRefusals) {
+        encode_intervals(writer, (progress.*refusals).entries);
+        writer.uint((progress.*refusals).readings);
+      }
     }
     replace.bind(1, ByteView(log.node.bytes)).bind(2, storage::stored(log.epoch.value));
     replace.bind(3, storage::stored(log.track.value)).bind(4, storage::stored(progress.rollbacks));
@@ -147,11 +151,13 @@ Result<ProgressByLog> ProgressFile::read_rows() {
       if (!entries.ok()) return storage::as_corrupt(entries.error());
       progress.*set = *std::move(entries);
     }
-    if (reader.finish().ok()) continue;
-    const Result<IntervalSet> entries = decode_intervals(reader);
-    const Result<std::uint64_t> readings = entries.ok() ? reader.uint() : entries.error();
-    if (!readings.ok()) return storage::as_corrupt(readings.error());
-    progress.refused = {*readings, *entries};
+    for (const auto refusals : kSavedRefusals) {
+      if (reader.finish().ok()) break;
+      const Result<IntervalSet> entries = decode_intervals(reader);
+      const Result<std::uint64_t> readings = entries.ok() ? reader.uint() : entries.error();
+      if (!readings.ok()) return storage::as_corrupt(readings.error());
+      progress.*refusals = {*readings, *entries};
+    }
   }
 }
 

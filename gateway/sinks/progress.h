@@ -22,6 +22,8 @@ struct Progress {
   RefusedReadings refused = {};
   IntervalSet lost = {};     // entries that lost readings while they waited for the output
   IntervalSet partial = {};  // entries that the output got without some of their readings
+  // Of the entries that wait, because the output has objected to them.
+  RefusedReadings objected = {};
 
   bool operator==(const Progress&) const = default;
   // Returns those of `entries` that the output should have, but lacks.

@@ -146,6 +146,8 @@ Result<void> Sink::open() {
   DUNLIN_ASSIGN(const std::string rewritten, file.text("rewritten"));
   DUNLIN_ASSIGN(const UtcMicros rewritten_at, file.time("rewritten_at"));
   DUNLIN_ASSIGN(const UtcMicros undated_at, file.time("undated_at"));
+  DUNLIN_ASSIGN(const std::string refusal, file.text("refusal"));
+  DUNLIN_ASSIGN(const UtcMicros refused_at, file.time("refused_at"));
   correcting_.restore(followed);
   if (config_.output.takes_tables) quota_.emplace(config_.limits, charges);
   if (behind > 0) lag_at_start_ = Duration(std::max<UtcMicros>(utc_now() - behind, 0));
@@ -154,6 +156,8 @@ Result<void> Sink::open() {
   saved_behind_ = behind;
   saved_rewritten_at_ = rewritten_at;
   state_.undated_at = saved_undated_at_ = undated_at;
+  state_.refusal = refusal;
+  state_.refused_at = saved_refused_at_ = refused_at;
   if (rewritten_at_ == 0) {
     state_.rewritten = rewritten;
     rewritten_at_ = rewritten_at;
@@ -231,7 +235,8 @@ Result<void> Sink::save() {
   const std::lock_guard lock(save_mutex_);
   // Save since when entries have been waiting, so that the reported lag survives a restart. To
   // spare the disk, write that time only if it has moved by more than kScanEvery.
-  const Duration lag = state().lag;
+  const SinkState present = state();
+  const Duration lag = present.lag;
   const UtcMicros behind = lag > kScanEvery ? utc_now() - lag.count() : 0;
   if (std::abs(behind - saved_behind_) > kScanEvery.count()) {
     DUNLIN_TRY(file_->set_time("behind", behind));
@@ -248,6 +253,11 @@ Result<void> Sink::save() {
   if (std::abs(undated_at - saved_undated_at_) > Duration(1h).count()) {
     DUNLIN_TRY(file_->set_time("undated_at", undated_at));
     saved_undated_at_ = undated_at;
+  }
+  if (present.refused_at != saved_refused_at_) {
+    DUNLIN_TRY(file_->set_text("refusal", present.refusal));
+    DUNLIN_TRY(file_->set_time("refused_at", present.refused_at));
+    saved_refused_at_ = present.refused_at;
   }
   const ProgressByLog changed = locked([](Backlog& backlog) { return backlog.unsaved(); });
   if (changed.empty()) return {};
@@ -516,7 +526,9 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
   if (refused.ok()) {
     last_write_ = steady_now();
     for (const LogId& log : logs) suspects_.erase(log);
+    if (refused->readings > 0) note_refusal(refused->reason);
     const std::uint64_t total = locked([&](Backlog& backlog) {
+      backlog.accepted(batch);
       backlog.delivered(batch.entries, batch.incomplete);
       for (const auto& [log, of_log] : refused->by_log) backlog.refused(log, of_log);
       if (batch.has_undated) state_.undated_at = utc_now();
@@ -538,8 +550,14 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
   // output refuses, so that it does not hold up the others.
   if (error.code == Errc::invalid_argument) suspects_.insert(logs.begin(), logs.end());
   const bool found = error.code == Errc::invalid_argument && logs.size() == 1;
-  if (found) complain("readings of " + logs_->name_of(logs[0].node) + " wait: " + error.context);
+  if (found) {
+    const std::string reason =
+        "readings of " + logs_->name_of(logs[0].node) + " wait: " + error.context;
+    note_refusal(reason);
+    complain(reason);
+  }
   locked([&](Backlog& backlog) {
+    if (found) backlog.objected(batch);
     for (const auto& [log, entries] : batch.entries) {
       if (error.code == Errc::exists) backlog.collided(log);
       if (found) backlog.set_aside(log, entries, true, steady_now());
@@ -547,6 +565,12 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
     }
   });
   return {};
+}
+
+void Sink::note_refusal(const std::string& reason) {
+  const std::lock_guard lock(mutex_);
+  state_.refusal = reason;
+  state_.refused_at = utc_now();
 }
 
 Result<void> Sink::copy_tables() {
@@ -607,6 +631,7 @@ SinkState Sink::state() const {
   SinkState state = state_;
   const Instant now = steady_now();
   state.lag = now - std::min(waits_since_.value_or(now), correcting_.due_since().value_or(now));
+  if (backlog_) state.missing_by_refusal = backlog_->refused_total();
   state.not_corrected = correcting_.failures();
   if (config_.output.takes_tables)
     state.lag = std::max<Duration>(state.lag, now - tables_.waits_since().value_or(now));

@@ -27,6 +27,11 @@ struct SinkState {
   std::vector<std::string> not_corrected = {};  // see Correcting::failures()
   std::string rewritten = {};  // a stream of which the output has lately kept replaced points
   UtcMicros undated_at = 0;    // when the output last got readings without a time; 0 after a week
+  // The stored readings that the output lacks, because it has refused them for good or for now.
+  // Unlike `refused_readings`, the next three members outlast a restart.
+  std::uint64_t missing_by_refusal = 0;
+  std::string refusal = {};  // the last reason
+  UtcMicros refused_at = 0;
 };
 
 // Feeds one output from the gateway's logs (docs/internals/sinks.md). One thread calls run(); any
@@ -77,6 +82,7 @@ class Sink {
   Result<void> save();
   Result<void> send(Lane lane, std::size_t weight_max);
   Result<void> write(const Batch& batch, Lane lane);
+  void note_refusal(const std::string& reason);
   // Takes the entries out of a batch whose devices have reached their quota.
   void hold_back(Batch& batch);
   void refresh_gateways(const std::vector<Output::Writer>& others);
@@ -133,6 +139,7 @@ class Sink {
   UtcMicros saved_behind_ = 0;
   UtcMicros saved_rewritten_at_ = 0;          // guarded by save_mutex_
   UtcMicros saved_undated_at_ = 0;            // guarded by save_mutex_
+  UtcMicros saved_refused_at_ = 0;            // guarded by save_mutex_
   mutable std::optional<ProgressFile> file_;  // guarded by save_mutex_
 
   mutable std::mutex mutex_;  // guards the members below

@@ -15,6 +15,7 @@ interface Sink {
   sink: string; type: string; state: "starting" | "up" | "down"; gateways: number;
   lag_seconds: number; waiting_entries: number; replay_entries: number; skipped_entries: number;
   lost_entries: number; problem: string;
+  refused_readings: number; refused_reason: string | null; refused_at: number | null;
 }
 
 const COUNTS = {
@@ -34,23 +35,30 @@ const PERIODS: [string, string][] = [
   [`${HOUR}`, "The last hour"],
 ];
 
-function stateOf({ state, lag_seconds, problem }: Sink) {
+function stateOf({ state, lag_seconds, problem, refused_readings }: Sink) {
   if (state === "down") return badge("critical", "Down");
   if (state === "starting") return badge("notice", "Starting");
   if (lag_seconds * SECOND > 10 * MINUTE) return badge("warning", "Behind");
-  return problem ? badge("warning", "Has a problem") : badge("ok", "Up");
+  if (problem) return badge("warning", "Has a problem");
+  return refused_readings ? badge("notice", "Lacks readings") : badge("ok", "Up");
 }
 
 function figures(sink: Sink) {
   const entries = (amount: number) => count(amount, "entry", "entries");
   const figure = (name: string, value: string, hint: string, kind = "") =>
     h("div", { class: kind }, h("dt", {}, name), h("dd", {}, h("strong", {}, value), muted(hint)));
+  const refusal = sink.refused_reason;
+  // A recent refusal is the sink's problem, too.
+  const problem = refusal && sink.problem.endsWith(refusal) ? "" : sink.problem;
   return [
     h("div", { class: "row" }, h("h2", {}, sink.sink), stateOf(sink),
       muted(TYPES.get(sink.type) ?? sink.type,
         sink.gateways > 1 && ` · ${count(sink.gateways, "gateway")} share the work`)),
-    sink.problem && h("p", { class: sink.state === "down" ? "error" : "rule-warning" },
-      prose(sentence(localWords(sink.problem)))),
+    problem && h("p", { class: sink.state === "down" ? "error" : "rule-warning" },
+      prose(sentence(localWords(problem)))),
+    refusal && h("p", { class: "rule-warning" },
+      `Last refusal, at ${moment((sink.refused_at ?? 0) / 1000)}: `,
+      prose(sentence(localWords(refusal)))),
     h("dl", {},
       figure("Lag", sink.lag_seconds ? duration(sink.lag_seconds * SECOND) : "None",
         "the longest wait"),
@@ -58,7 +66,9 @@ function figures(sink: Sink) {
       figure("Replaying", entries(sink.replay_entries), "older ones to be sent"),
       figure("Skipped", entries(sink.skipped_entries), "from before the sink"),
       figure("Lost", entries(sink.lost_entries), "deleted before delivery",
-        sink.lost_entries ? "critical" : "")),
+        sink.lost_entries ? "critical" : ""),
+      figure("Refused", count(sink.refused_readings, "reading"), "not taken by the output",
+        sink.refused_readings ? "critical" : "")),
   ];
 }
 
@@ -86,7 +96,7 @@ function findings(name: string, rows: Checked[]): Child {
     sum("missing") > 0 && say(`The output lacks ${readings("missing")}.`, "error"),
     sum("surplus") > 0 && say(`The output has ${count(sum("surplus"), "row")} too many.`, "error"),
     sum("refused") > 0 && say(`The output refused ${readings("refused")}, or some of their ` +
-      "values. The log says why.", "error"),
+      "values.", "error"),
     sum("lost_entries") > 0 && say(`${count(sum("lost_entries"), "entry was", "entries were")} ` +
       "deleted before delivery.", "error"),
     differs + sum("refused") > 0 && say(`\`${replay} --again\` sends readings anew.`),

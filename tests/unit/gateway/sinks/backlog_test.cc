@@ -44,6 +44,27 @@ class BacklogTest : public testing::Test {
   Backlog backlog_{"self", {{log_, {.skipped = entries(1, 10)}}}};
 };
 
+TEST_F(BacklogTest, ReadingsThatTheOutputObjectsToCountOnceAndUntilItHasThem) {
+  series::Catalog::Log log;
+  log.log = log_;
+  const auto batch_of = [&](Seq first, Seq last) {
+    Batch batch{.entries = {{log_, entries(first, last)}}};
+    for (Seq seq = first; seq <= last; ++seq)
+      batch.streams["air"].push_back({&log, {.end = 10, .seq = seq}});
+    return batch;
+  };
+  store(13, false);
+  backlog_.objected(batch_of(11, 12));
+  backlog_.objected(batch_of(11, 13));
+  backlog_.review(now_);
+  EXPECT_EQ(backlog_.refused_total(), 30U);
+  backlog_.accepted(batch_of(11, 11));
+  EXPECT_EQ(backlog_.refused_total(), 20U);
+  backlog_.set_cursors({{log_, entries(11, 13)}}, {});  // another gateway has delivered the rest
+  backlog_.review(now_);
+  EXPECT_EQ(backlog_.refused_total(), 0U);
+}
+
 TEST_F(BacklogTest, KnowsWhetherTheOutputIsOlderAlsoOfIdleLogs) {
   const auto expect_older = [&](bool older) {
     for (int reviews = 0; reviews < 3; ++reviews) {
