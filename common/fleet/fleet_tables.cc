@@ -35,6 +35,12 @@ constexpr char kNextNameTime[] =
     " (SELECT ifnull(max(time), 0) + 1 FROM fleet_replacements),"
     " (SELECT ifnull(max(time), 0) + 1 FROM fleet_corrections))";
 
+// The channels of a row of fleet_rules. 0.5.0 gave a default rule those of the moment, and such a
+// row has the time of its note in fleet_settings until somebody edits it.
+constexpr char kNotifyOfRule[] =
+    "iif(requested_by = 'dunlin' AND time = (SELECT note.time FROM fleet_settings note"
+    " WHERE note.scope = 'default_rules' AND note.key = name), '*', notify)";
+
 // One row of a query. Users may write these tables with SQL, so any cell may be NULL or absurd.
 struct PlanRow {
   storage::Statement& select;
@@ -76,10 +82,10 @@ std::string marked_for(const std::string& condition, const std::string& text) {
 }
 
 Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const std::string& name) {
-  DUNLIN_ASSIGN(
-      const SqlResult found,
-      tables.query("SELECT condition, switch, scope, notify FROM fleet_rules WHERE name = ?",
-                   {name}));
+  DUNLIN_ASSIGN(const SqlResult found,
+                tables.query("SELECT condition, switch, scope, " + std::string(kNotifyOfRule) +
+                                 " FROM fleet_rules WHERE name = ?",
+                             {name}));
   std::optional<Plan::ScopedRule> rule;
   for (const SqlValues& row : found.rows)
     rule = Plan::ScopedRule{{name, text_in(row[0]), text_in(row[1])},
@@ -113,16 +119,19 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
         const auto value = row.is_null(2) ? std::nullopt : std::optional(row.text(2));
         plan.settings.insert({row.text(0), {row.text(1), value, row.time(3)}});
       }));
-  DUNLIN_TRY(for_each_row(
-      db, "SELECT name, condition, switch, scope, notify, time FROM fleet_rules",
-      [&](const PlanRow& row) {
-        plan.rules.push_back({{row.text(0), row.text(1), row.text(2)},
-                              without_query_mark(row.text(3)),
-                              row.text(4),
-                              row.time(5)});
-        const Result<rules::Condition> condition = rules::Condition::parse(row.text(1));
-        plan.rules.back().has_limits = condition.ok() && condition->has_limits();
-      }));
+  DUNLIN_TRY(for_each_row(db,
+                          "SELECT name, condition, switch, scope, " + std::string(kNotifyOfRule) +
+                              ", time FROM fleet_rules",
+                          [&](const PlanRow& row) {
+                            plan.rules.push_back({{row.text(0), row.text(1), row.text(2)},
+                                                  without_query_mark(row.text(3)),
+                                                  row.text(4),
+                                                  row.time(5)});
+                            const Result<rules::Condition> condition =
+                                rules::Condition::parse(row.text(1));
+                            plan.rules.back().has_limits =
+                                condition.ok() && condition->has_limits();
+                          }));
   DUNLIN_TRY(for_each_row(
       db,
       "SELECT scope, id, name, argument, requested_by, expires FROM fleet_commands WHERE expires "

@@ -20,6 +20,8 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before);
 // No device is in this scope of fleet_settings. It has a key without a value for each rule that
 // Dunlin has ever added by itself.
 inline constexpr char kDefaultRulesScope[] = "default_rules";
+// A rule with this `notify` names no channels, and gateways choose them.
+inline constexpr char kDefaultChannels[] = "*";
 
 // Reads the table fleet_labels, the oldest row first.
 Result<std::vector<Label>> read_labels(const std::string& data_dir);

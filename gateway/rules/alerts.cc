@@ -2,10 +2,12 @@
 
 #include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/text/text.h"
 #include "common/base/time/wall_clock.h"
 #include "common/fleet/problems.h"
 #include "common/query/output/format_table.h"
 #include "gateway/renames/corrected_rules.h"
+#include "gateway/rules/default_channels.h"
 #include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
@@ -112,6 +114,9 @@ void Alerts::set_channels(const Channels& channels) {
     (void)record(steady_now());  // the next pass tries again, and reports an error
     each = notifiers_.erase(each);
   }
+  std::set<std::string> names;
+  for (const auto& [name, channel] : channels) names.insert(name);
+  manager_.set_own_channels(std::move(names));
   const auto wake = [this] {
     const std::lock_guard lock(mutex_);
     delivered_ = true;
@@ -200,6 +205,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   const Instant now = report.now.mono;
   horizon_ = horizon_of(report);
   if (has("fleet_alerts")) DUNLIN_TRY(reread_notified(now));
+  note_default_channels();
   if (has("fleet_silences") || rules_changed) {
     DUNLIN_ASSIGN(silences_, fleet::read_silences(options_.data_dir));
   }
@@ -273,6 +279,17 @@ Result<void> Alerts::reread_notified(Instant now) {
   }
   notified_ = std::move(fresh);
   return {};
+}
+
+void Alerts::note_default_channels() {
+  for (const auto& [name, rule] : manager_.rules()) {
+    for (const std::string& channel : rule.channels) {
+      if (!rule.has_default_channels() || !notifiers_.contains(channel)) continue;
+      const fleet::AlertKey key = default_since_key(channel);
+      if (!notified_.contains(key) || notified_.at(key).recorded > horizon_)
+        notified_[key] = unrecorded_[key] = {.recorded = manager_.nodes().now.utc};
+    }
+  }
 }
 
 Result<void> Alerts::record(Instant now) {
@@ -376,6 +393,17 @@ std::optional<rules::Alert> Alerts::due_alert(const Watched& watched,
   return silence_of(watched, ended != 0 ? ended : now) == nullptr ? alert : std::nullopt;
 }
 
+bool Alerts::suits_default(const Watched& watched, const std::string& channel,
+                           const rules::Alert& alert, const rules::Alert* notified) const {
+  if (notified != nullptr && notified->state == rules::State::firing) return true;
+  if (std::ranges::count(watched.rule.channels, channel) == 0) return false;
+  const auto since = notified_.find(default_since_key(channel));
+  return alert.episode.ended == 0 || since == notified_.end() ||
+         std::max({alert.episode.ended, alert.episode.id,
+                   manager_.end_logged(watched.rule, watched.node, watched.series)}) >=
+             since->second.recorded;
+}
+
 bool Alerts::is_forgotten(const Watched& watched, const rules::Alert& notified) const {
   const AlertInstance& instance = watched.instance;
   if (notified.condition != watched.rule.condition_text()) return true;
@@ -401,10 +429,7 @@ void Alerts::observe_problems(const node::NodeReport& report, const std::vector<
 
 Notifier::Notifications Alerts::problems_for(const std::string& channel) const {
   const Notifier& notifier = notifiers_.at(channel);
-  const bool is_of_fleet = std::ranges::any_of(manager_.rules(), [&](const auto& each) {
-    return each.second.row.scope == "fleet" &&
-           std::ranges::count(each.second.channels, channel) > 0;
-  });
+  const bool is_of_fleet = gets_problems(manager_.rules(), channel);
   const auto admits = [&](const Subject& subject) {
     return is_of_fleet && std::ranges::none_of(silences_, [&](const rules::Silence& each) {
              return !each.acknowledges && each.until > manager_.nodes().now.utc &&
@@ -452,7 +477,8 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
     notifications[key] = {alert, message_of(subject, alert, notified, notifier.channel().audience)};
   };
   const auto notifies = [&](const ManagedRule& rule) {
-    return rule.condition.ok() && std::ranges::count(rule.channels, channel) > 0;
+    return rule.condition.ok() &&
+           (rule.has_default_channels() || std::ranges::count(rule.channels, channel) > 0);
   };
   for (const auto& [name, rule] : manager_.rules()) {
     if (!notifies(rule)) continue;
@@ -472,6 +498,9 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
         const auto alert =
             due_alert({rule, node, each, series}, alert_state, notified, notifier.channel().repeat);
         if (!alert) continue;
+        if (rule.has_default_channels() &&
+            !suits_default({rule, node, each, series}, channel, *alert, notified))
+          continue;
         if (notified == nullptr && (bytes += kAlertRowBytes + series.size()) > kAlertRowsBytesMax) {
           refused = true;
         } else {
@@ -675,7 +704,7 @@ SqlValues Alerts::row_of(const ManagedRule& rule) const {
   return {row.rule.name,
           row.rule.condition,
           fleet::present_scope(row.scope, manager_.devices()),
-          row.notify,
+          rule.has_default_channels() ? joined(rule.channels, ",") : row.notify,
           row.rule.output,
           state,
           watched,

@@ -50,6 +50,8 @@ class Alerts {
   void reread_wording();
   void withdraw_retired();
   Result<void> reread_notified(Instant now);
+  // Records since when each channel of this gateway has been a default channel.
+  void note_default_channels();
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);
   // Deletes the oldest rows about series that have ended, if the table has many of them.
@@ -70,6 +72,10 @@ class Alerts {
   // Returns the message that a channel has to get about a series. `notified` may be null.
   std::optional<rules::Alert> due_alert(const Watched& watched, const rules::AlertState& state,
                                         const rules::Alert* notified, Duration repeat) const;
+  // Returns whether a message of a rule with default channels concerns a channel. That must hear
+  // the end of each alert that it knows, but of no episode from before its time.
+  bool suits_default(const Watched& watched, const std::string& channel, const rules::Alert& alert,
+                     const rules::Alert* notified) const;
   // Returns whether the evaluator has forgotten a series whose last message was `notified`.
   bool is_forgotten(const Watched& watched, const rules::Alert& notified) const;
   // Returns whether the evaluator has tested the stored series again after a correction that may

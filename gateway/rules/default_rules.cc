@@ -2,7 +2,6 @@
 
 #include "common/api/request_body.h"
 #include "common/base/telemetry/log.h"
-#include "common/base/text/text.h"
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/fleet/fleet_tables.h"
@@ -10,7 +9,6 @@
 #include "common/rules/stored_samples.h"
 #include "common/series/snapshot.h"
 #include "gateway/renames/corrected_rules.h"
-#include "gateway/rules/rule_manager.h"
 
 namespace dunlin::gateway {
 
@@ -122,17 +120,12 @@ Result<bool> DefaultRules::add_due() {
                 present_name({name.substr(kBattery.size()), "battery"}, corrections).stream);
     ++count;
   }
-  std::vector<std::string> channels;
   for (const fleet::Plan::ScopedRule& each : plan.rules) {
     // The owner's own rule serves as well.
     std::erase_if(due, [&each](const auto& rule) {
       return each.rule.name == rule.first ||
              (each.scope == "fleet" && each.rule.condition == rule.second);
     });
-    for (const std::string& channel : channels_in(each.notify)) {
-      if (each.scope == "fleet" && std::ranges::count(channels, channel) == 0)
-        channels.push_back(channel);
-    }
   }
   bool waits = false;
   for (const auto& [name, text] : due) {
@@ -150,7 +143,7 @@ Result<bool> DefaultRules::add_due() {
     waits = waits || !has_sensor;
     if (!has_sensor) continue;
     const fleet::PlanWriter writer{*context_.tables(), "dunlin", now};
-    DUNLIN_TRY(writer.put_default_rule({{name, text, ""}, "fleet", joined(channels, ",")}));
+    DUNLIN_TRY(writer.put_default_rule({{name, text, ""}, "fleet", fleet::kDefaultChannels}));
     telemetry::info("default_rule_added", {{"rule", name}, {"condition", text}});
     ++count;
   }

@@ -10,6 +10,8 @@
 #include "common/query/sql/samples_table.h"
 #include "common/security/bundle.h"
 #include "gateway/renames/corrected_rules.h"
+#include "gateway/rules/channel.h"
+#include "gateway/rules/default_channels.h"
 #include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
@@ -335,6 +337,17 @@ void RuleManager::follow_limits() {
   }
 }
 
+void RuleManager::follow_channels() {
+  std::set<std::string> existing = own_channels_;
+  for (const replication::NodeStatus& each : nodes_.nodes) {
+    if (each.role != Role::gateway || each.revoked || !each.speaks || each.node == nodes_.self)
+      continue;
+    for (const std::string& capability : each.speaks->capabilities)
+      existing.merge(announced_channels(capability));
+  }
+  give_default_channels(rules_, existing);
+}
+
 void RuleManager::observe_broker() {
   nodes_ = node::NodeReport();  // frees the memory first
   nodes_ = node_.gaps_report();
@@ -387,6 +400,7 @@ Result<void> RuleManager::update(bool fresh) {
     corrections = view.corrections;
   };
   DUNLIN_TRY(controller_.read_view(list, fresh));
+  follow_channels();
   // The old engines must tell their successors which stored readings are untested.
   const Result<bool> queued =
       readings_ != nullptr && corrections != corrections_ ? read_readings() : Result<bool>(true);

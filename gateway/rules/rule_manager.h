@@ -48,6 +48,8 @@ struct ManagedRule {
   bool selects(const NodeId& node) const {
     return !excluded.contains(node) && (row.scope == "fleet" || devices.contains(node));
   }
+  // Returns whether `channels` follow the other rules (default_channels.h).
+  bool has_default_channels() const { return row.notify == fleet::kDefaultChannels; }
   const std::string& name() const { return row.rule.name; }
   const std::string& condition_text() const { return row.rule.condition; }
 };
@@ -63,6 +65,9 @@ class RuleManager {
 
   // Makes the next update() read the limits of this table again; "" stands for all tables.
   void note_changed_table(const std::string& table);
+
+  // Tells the next update() which channels this gateway has.
+  void set_own_channels(std::set<std::string> names) { own_channels_ = std::move(names); }
 
   // Brings rules() and nodes() up to date. With `fresh`, reads the table of rules first.
   Result<void> update(bool fresh);
@@ -105,6 +110,7 @@ class RuleManager {
   void follow_corrections(const std::shared_ptr<const series::Corrections>& corrections,
                           const Moment& now);
   void follow_limits();
+  void follow_channels();
   // Withdraws the episodes that devices report, if the corrected readings do not bear them out.
   void check_reported_episodes(ManagedRule& rule, const Moment& now);
   void observe_broker();
@@ -134,6 +140,7 @@ class RuleManager {
   const LogDatabaseOptions& options_;
   const OwnInputs own_inputs_;
   std::map<std::string, ManagedRule> rules_;
+  std::set<std::string> own_channels_;
   std::uint64_t view_version_ = 0;
   node::NodeReport nodes_;
   series::Replacements replacements_;

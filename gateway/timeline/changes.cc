@@ -138,7 +138,9 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.subject = row.text("name");
     out.scope = fleet::without_query_mark(out.scope);
     out.detail = rules::title_of(row.text("condition")) +
-                 prefixed("; notifies ", row.text("notify")) +
+                 prefixed("; notifies ", row.text("notify") == fleet::kDefaultChannels
+                                             ? "the default channels"
+                                             : row.text("notify")) +
                  prefixed("; switches ", row.text("switch"));
   } else if (name == "fleet_commands") {
     out.kind = "command";

@@ -49,7 +49,7 @@ def test_default_rules_come_once(rig):
     home.gate.write("".join(f"hall,sensor={n} t=20\n" for n in range(9)) + "hall,sensor=z smoke=true")
     home.has("state", smoke="firing")
     same("the rules", home.rules("condition"), {"smoke": "*.smoke == true"})
-    rig.eventually(lambda: expect("It notifies nobody." in str(home.gate.problems("rule_firing")), "no word of it"))
+    home.hears("smoke", "firing z")
 
     home.add("silent", "hall missing for 1d")
     home.gate.dunlin("rule", "remove", "smoke")
@@ -70,14 +70,103 @@ def test_default_rules_come_once(rig):
 def test_detectors_of_gas_get_rules_and_a_burner_gets_none(rig):
     home = Home(rig)
     home.write("boiler gas=true,carbon_monoxide=1i", "boiler", 1)
-    home.add("silent", "boiler missing for 1d")  # the default rules take over its channel
     home.gate.write("zigbee2mqtt,sensor=hall carbon_monoxide=true,gas=true")
     home.hears("carbon-monoxide", "firing hall")
     home.hears("gas-leak", "firing hall")
     same("the rules", home.rules("condition"),
-         {"carbon-monoxide": "zigbee2mqtt.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true",
-          "silent": "boiler missing for 1d"})
+         {"carbon-monoxide": "zigbee2mqtt.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true"})
     expect("boiler" not in str(home.gate.ask("/v1/alerts")), "the boiler raises an alarm")
+
+
+def test_detectors_ring_in_each_spelling_and_a_concentration_does_not(rig):
+    port = rig.free_port()
+    rig.start_open_broker(port)
+    broker = f'[broker]\nurl = "mqtt://127.0.0.1:{port}"\n'
+    home = Home(rig, broker)
+    nodes = {"gate": home.gate, "shed": Node(rig, "agent", "shed", broker + TRACK).start()}
+    spellings = {"real": ("smoke", "1", "0"), "whole": ("Smoke", "1i", "0i"), "flag": ("SMOKE", "true", "false"),
+                 "word": ("smoke", '"ON"', '"OFF"'), "mixed": ("smoke", '"detected"', "0")}
+
+    def write(lines):
+        for name, node in nodes.items():
+            node.write("\n".join(line.replace(" ", f",at={name} ", 1) for line in lines))
+
+    def with_unit():
+        for node in nodes.values():
+            node.ask("/v1/readings", {"stream": "ppm", "columns": ["smoke"], "units": {"smoke": "ppm"}, "rows": [[1]]})
+
+    def each(state, times=len(spellings)):
+        return [f"{state} {name}" for name in nodes] * times
+    with_unit()
+    for value in "0", "37.5", "1":
+        write([f"air smoke={value}"])
+    write(['sump waterLeak="wet"'] + [f"{stream} {field}={on}" for stream, (field, on, _) in spellings.items()])
+    home.hears("water-leak", *each("firing", 1))
+    home.hears("smoke", *each("firing"))
+    same("an alert", {(row["subjects"], row["summary"]) for row in home.gate.records("/v1/alerts?rule=smoke")
+                      if "whole" in row["tags"] and row["device"] == "shed"},
+         {('["whole.Smoke"]', "shed (whole: shed): Smoke is on.")})
+
+    with_unit()
+    write(["air smoke=1", "dust smoke=1"])
+    home.hears("smoke", *each("firing", 6))
+    write(["dust smoke=37.5"])
+    home.hears("smoke", *each("firing", 6), *each("withdrawn", 1))
+    write(["dust smoke=1", 'sump waterLeak="dry"'] +
+          [f"{stream} {field}={off}" for stream, (field, _, off) in spellings.items()])
+    home.hears("water-leak", *each("firing", 1), *each("ok", 1))
+    home.hears("smoke", *each("firing", 6), *each("withdrawn", 1), *each("ok"))
+    home.has("state", smoke="ok")
+    home.has("problems", smoke="")
+
+    home.rename(action="rename_field", streams=["whole"], old_name="Smoke", new_name="fumes")
+    nodes["shed"].write("whole,at=shed Smoke=1i")
+    home.has("state", smoke="firing")
+
+
+def test_default_rules_follow_the_channels_until_somebody_edits_them(rig):
+    gate = Node(rig, "gateway", "gate", TRACK).start()
+    heard = {}
+
+    def add_channel(name):
+        url, heard[name] = rig.receiver()
+        gate.ask(f"/v1/channels/{name}", {"type": "webhook", "url": url, "group_wait": "0s"}, method="PUT")
+
+    def hears(name, *wanted):
+        rig.eventually(lambda: same(name, [f"{each['state']} {each['stream']}" for each in map(json.loads, heard[name])
+                                           if each["rule"] == "smoke"], list(wanted)))
+
+    def smoke_has(column, wanted):
+        rig.eventually(lambda: same(column, [each[column] for each in gate.records("/v1/rules")
+                                             if each["rule"] == "smoke"], [wanted]))
+    gate.write("attic smoke=1\nhall smoke=1")
+    smoke_has("firing", "attic, hall")
+    gate.write("attic smoke=0")
+    smoke_has("firing", "hall")
+    rig.eventually(lambda: expect("It notifies nobody." in str(gate.problems("rule_firing")), "no word of it"))
+    add_channel("phone")
+    hears("phone", "firing hall")
+    add_channel("mail")
+    hears("mail", "firing hall")
+    smoke_has("notify", "mail,phone")
+
+    gate.dunlin("rule", "add", "warm", "freezer.t > 0", "--notify", "mail")
+    smoke_has("notify", "mail")
+    gate.stop()
+    gate.start()
+    gate.write("hall smoke=0")
+    hears("phone", "firing hall", "ok hall")
+    hears("mail", "firing hall", "ok hall")
+    gate.write("hall smoke=1")
+    hears("mail", "firing hall", "ok hall", "firing hall")
+    hears("phone", "firing hall", "ok hall")
+
+    # The console undoes a deletion like this.
+    gate.ask("/v1/rules/smoke", gate.ask("/v1/rules/smoke", method="DELETE")["removed"], method="PUT")
+    gate.dunlin("rule", "add", "warm", "freezer.t > 0", "--notify", "phone")
+    smoke_has("notify", "phone")
+    gate.dunlin("rule", "add", "smoke", "*.smoke == true")
+    smoke_has("notify", "")
 
 
 def test_a_retirement_that_names_an_absent_tag_covers_one_series_and_follows_a_rename(rig):

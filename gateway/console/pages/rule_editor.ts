@@ -1,6 +1,6 @@
 // The dialogs that add, change and delete a rule.
 import "./rule_editor.css";
-import { Refusal, isNumeric, isTag, records, request, send, session, sql, streams } from "../api";
+import { Refusal, Rows, isNumeric, isTag, records, request, send, session, sql, streams } from "../api";
 import { isOffered, loadGroups } from "../device_groups";
 import { ask, field, hyphenate, notify, select } from "../dialog";
 import { button, h, muted } from "../dom";
@@ -48,6 +48,12 @@ async function storedRules() {
     [name, { ...rule, scope: rule.scope.replace(/^query:/, "") }]));
 }
 
+// Returns the channels that a rule notifies now. The table does not name those of a default rule.
+async function presentChannels(name?: string) {
+  const rows = name ? records<Rule & { rule: string }>(await request<Rows>("GET", "v1/rules")) : [];
+  return channelsIn(rows.find(each => each.rule === name)?.notify ?? "");
+}
+
 // Returns the ids of the nodes in each scope.
 async function scopes() {
   const found = new Map<string, string[]>();
@@ -91,8 +97,8 @@ function freeName(base: string, rules: Map<string, Rule>) {
 }
 
 async function openEditor(given: Suggestion) {
-  const [catalog, stored, nodesIn, known] = await Promise.all(
-    [withViews(streams(), true), storedRules(), scopes(), listChannels(), loadMetadata()]);
+  const [catalog, stored, nodesIn, known, chosen] = await Promise.all([withViews(streams(), true),
+    storedRules(), scopes(), listChannels(), presentChannels(given.name), loadMetadata()]);
   const configured = known.filter(each => !each.problem).map(each => each.channel);
   let rules = stored;
   const edited = given.name ? rules.get(given.name) : undefined;
@@ -118,7 +124,8 @@ async function openEditor(given: Suggestion) {
   });
   const only = given.nodes?.length === 1 && !isAlone() && `device:${given.nodes[0]}`;
   const scope = scopePicker(nodesIn, edited?.scope ?? (only || (given.label ? `label:${given.label}` : "fleet")));
-  const chosen = channelsIn(edited?.notify ?? "");
+  // A default rule that has no channel yet must still take the first one.
+  const unticked = edited?.notify === "*" && !chosen.length ? "*" : "";
   const channelBox = (value: string, checked: boolean) =>
     h("label", {}, h("input", { type: "checkbox", value, checked }), value);
   const channels = h("span", {}, [...new Set([...chosen, ...configured])].map(each =>
@@ -167,7 +174,7 @@ async function openEditor(given: Suggestion) {
     if (!edited && rules.has(saved)) throw new Error("Another rule has this name.");
     const { replaced } = await send<{ replaced: Rule | null }>("PUT", pathOf(saved), {
       ...rules.get(saved), condition: text, scope: scope.value,
-      notify: boxes().filter(box => box.checked).map(box => box.value).join(","),
+      notify: boxes().filter(box => box.checked).map(box => box.value).join(",") || unticked,
     });
     notify(["The rule ", h("a", { href: `#/alerts?rule=${saved}` }, saved), " is saved."],
       () => (replaced ? send("PUT", pathOf(saved), replaced) : request("DELETE", pathOf(saved))));
