@@ -119,19 +119,16 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
         const auto value = row.is_null(2) ? std::nullopt : std::optional(row.text(2));
         plan.settings.insert({row.text(0), {row.text(1), value, row.time(3)}});
       }));
-  DUNLIN_TRY(for_each_row(db,
-                          "SELECT name, condition, switch, scope, " + std::string(kNotifyOfRule) +
-                              ", time FROM fleet_rules",
-                          [&](const PlanRow& row) {
-                            plan.rules.push_back({{row.text(0), row.text(1), row.text(2)},
-                                                  without_query_mark(row.text(3)),
-                                                  row.text(4),
-                                                  row.time(5)});
-                            const Result<rules::Condition> condition =
-                                rules::Condition::parse(row.text(1));
-                            plan.rules.back().has_limits =
-                                condition.ok() && condition->has_limits();
-                          }));
+  const std::string select_rules = "SELECT name, condition, switch, scope, " +
+                                   std::string(kNotifyOfRule) + ", time FROM fleet_rules";
+  DUNLIN_TRY(for_each_row(db, select_rules, [&](const PlanRow& row) {
+    plan.rules.push_back({{row.text(0), row.text(1), row.text(2)},
+                          without_query_mark(row.text(3)),
+                          row.text(4),
+                          row.time(5)});
+    const Result<rules::Condition> condition = rules::Condition::parse(row.text(1));
+    plan.rules.back().has_limits = condition.ok() && condition->has_limits();
+  }));
   DUNLIN_TRY(for_each_row(
       db,
       "SELECT scope, id, name, argument, requested_by, expires FROM fleet_commands WHERE expires "

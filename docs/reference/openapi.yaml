@@ -946,7 +946,7 @@ paths:
               properties:
                 condition: {type: string}
                 scope: {type: string}
-                notify: {type: string, description: "Channels, separated by commas."}
+                notify: {type: string, description: "Channels, separated by commas, or * for the default channels."}
                 switch: {type: string}
             example: {condition: freezer.temperature > -15 for 10m, scope: fleet}
       responses: *object
