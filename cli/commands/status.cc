@@ -69,7 +69,8 @@ Result<int> print_status(const NodeArguments& args) {
   // These notices explain why times are off, or why sinks, peers or devices wait.
   for (const json& notice : status.value("notices", json::array())) {
     if (notice.at("code") == "clock_unconfirmed" || notice.at("code") == "no_peers" ||
-        notice.at("code") == "update_failed" || notice.at("code") == "rollout_paused")
+        notice.at("code") == "offline" || notice.at("code") == "update_failed" ||
+        notice.at("code") == "rollout_paused")
       shown.push_back(notice);
   }
   for (const json& problem : shown) {

@@ -11,9 +11,11 @@
 #include "common/api/read/queries.h"
 #include "common/api/read/reading_endpoints.h"
 #include "common/api/status/metrics.h"
+#include "common/api/status/problem_metrics.h"
 #include "common/api/status/quota_watch.h"
 #include "common/api/status/readings.h"
 #include "common/api/status/replaced_nodes.h"
+#include "common/api/status/silence_watch.h"
 #include "common/api/write/write_endpoints.h"
 #include "common/base/net/host_port.h"
 #include "common/base/offer.h"
@@ -241,10 +243,14 @@ class Serving final : public HttpApi {
   }
 
   http::Response scrape() {
-    const node::NodeReport report = in_service(context_.node().report(), context_.log_path());
+    node::NodeReport report = context_.node().report();
+    quotas_.add_to(report);
+    report = in_service(std::move(report), context_.log_path());
     telemetry::MetricsPage page;
     add_process_metrics(page, config_.member_files.certificate);
-    add_node_metrics(page, report);
+    std::set<NodeId> troubled = add_problem_metrics(page, report, context_.status());
+    troubled.merge(silences_.add_to(page, report));
+    add_node_metrics(page, report, troubled);
     page.counter("dunlin_http_refused_total", "Requests refused, by reason.")
         .add_all("reason", guard_.refused());
     const QueryPool::Load queries = queries_.load();
@@ -298,6 +304,7 @@ class Serving final : public HttpApi {
   tables::EventBuffer table_events_;
   Readings newest_{context_.log_path(), config_.http_readings};
   QuotaWatch quotas_{context_.log_path()};
+  SilenceWatch silences_{SilenceWatch::stored_in(context_.log_path())};
   ReadingEndpoints readings_{context_};
   WriteEndpoints writes_{context_, guard_.refused_writers()};
   Queries queries_{context_.log_path(), context_.stopping(), pool_for(config_.database.role)};

@@ -1,6 +1,7 @@
 #include "common/api/status/fleet_status.h"
 
 #include <algorithm>
+#include <iterator>
 #include <nlohmann/json.hpp>
 #include <unordered_map>
 
@@ -95,24 +96,37 @@ std::vector<Problem> shared_names(const node::NodeReport& report) {
   return problems;
 }
 
-// Sorts the problems of the node's ProblemList and of its features by the node that has them.
-std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& report,
-                                                      const feature::Status& features) {
-  std::map<NodeId, std::vector<Problem>> by_node;
+}  // namespace
+
+StatusProblems::StatusProblems(const node::NodeReport& report, const feature::Status& features)
+    : report_(report) {
   for (const auto* const problems : {&features.problems, &report.problems}) {
     for (const Problem& problem : *problems)
-      by_node[problem.node.value_or(report.self)].push_back(problem);
+      listed_[problem.node.value_or(report.self)].push_back(problem);
   }
-  return by_node;
 }
 
-}  // namespace
+std::vector<Problem> StatusProblems::of(const NodeStatus& node) const {
+  std::vector<Problem> all;
+  const auto add = [&all](std::vector<Problem> more) {
+    std::ranges::move(more, std::back_inserter(all));
+  };
+  if (node.node == report_.self) {
+    add(own_problems(report_));
+    if (node.role == Role::gateway) add(incomplete_revocations(report_));
+    if (node.role != Role::agent) add(shared_names(report_));
+  }
+  if (node.revoked || node.authority) return all;
+  add(problems_of(node, is_away(node), report_));
+  if (const auto found = listed_.find(node.node); found != listed_.end()) add(found->second);
+  return all;
+}
 
 FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only,
                          const feature::Status& features, const series::DeviceScope& scope)
     : time_(report.now.utc) {
   const bool limited = scope.is_limited();
-  std::map<NodeId, std::vector<Problem>> listed = listed_by_node(report, features);
+  const StatusProblems problems(report, features);
   std::vector<NodeProblem> all, notices;
   std::size_t devices = 0, reporting = 0, attention = 0;
   for (const NodeStatus& node : report.nodes) {
@@ -120,24 +134,14 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     if (limited && !scope.has(node.node.to_string())) continue;
     const bool offline = is_away(node);
     bool troubled = false;
-    const auto add = [&](std::vector<Problem> problems) {
-      for (Problem& problem : problems) {
-        // Other causes may name other devices, and all advice is for the operator.
-        if (limited && problem.code != "offline") continue;
-        if (limited) problem.advice.clear();
-        const bool is_notice = problem.severity == Problem::Severity::notice;
-        troubled = troubled || !is_notice;
-        (is_notice ? notices : all).emplace_back(&node, std::move(problem));
-      }
-    };
-    if (node.node == report.self) {
-      add(own_problems(report));
-      if (node.role == Role::gateway) add(incomplete_revocations(report));
-      if (node.role != Role::agent) add(shared_names(report));
+    for (Problem& problem : problems.of(node)) {
+      // Other causes may name other devices, and all advice is for the operator.
+      if (limited && problem.code != "offline") continue;
+      if (limited) problem.advice.clear();
+      const bool is_notice = problem.severity == Problem::Severity::notice;
+      troubled = troubled || !is_notice;
+      (is_notice ? notices : all).emplace_back(&node, std::move(problem));
     }
-    if (!node.revoked) add(problems_of(node, offline, report));
-    if (const auto found = listed.find(node.node); found != listed.end() && !node.revoked)
-      add(std::move(found->second));
     if (node.is_device() && !node.revoked) {
       devices += 1;
       reporting += offline ? 0U : 1U;

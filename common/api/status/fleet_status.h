@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -8,6 +9,18 @@
 #include "common/series/device_labels.h"
 
 namespace dunlin::api {
+
+// The problems and notices of the status, by node. `report` must outlive this object.
+class StatusProblems {
+ public:
+  StatusProblems(const node::NodeReport& report, const feature::Status& features);
+  // `node` is one of the report.
+  std::vector<Problem> of(const replication::NodeStatus& node) const;
+
+ private:
+  const node::NodeReport& report_;
+  std::map<NodeId, std::vector<Problem>> listed_;  // by the ProblemList and the features
+};
 
 // Says how the fleet is doing: counts, the most urgent problems, and one short row for each node
 // (docs/reference/http.md, "Status").

@@ -10,8 +10,10 @@
 #include <iterator>
 #include <set>
 #include <sstream>
+#include <tuple>
 
 #include "common/api/status/node_state.h"
+#include "common/api/status/problems.h"
 #include "common/base/version.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/replication/peers/micro_peer.h"
@@ -86,18 +88,20 @@ void add_peers(MetricsPage& page, const std::vector<Awaited>& nodes) {
 }
 
 // An agent is in one cell, so Prometheus can add these counts up however the gateways overlap.
-void add_agents(MetricsPage& page, const std::vector<Awaited>& nodes) {
+// In a group, all peers count, and so does this one.
+void add_agents(MetricsPage& page, const std::vector<Awaited>& nodes, bool in_group) {
   struct Count {
     std::uint64_t reporting = 0, away = 0;
   };
   // The zero for an unknown cell overrules a gateway that has yet to learn the cells of its agents.
-  std::map<std::string, Count> cells{{"", Count{0, 0}}};
+  std::map<std::string, Count> cells{{"", Count{in_group ? 1U : 0U, 0}}};
   for (const Awaited& node : nodes) {
     if (node.status->role == Role::gateway) continue;
     Count& count = cells[node.status->cell];
     ++(is_away(*node.status) ? count.away : count.reporting);
   }
-  auto& family = page.gauge("dunlin_agents", "Agents of the fleet, by cell and state.");
+  auto& family =
+      page.gauge("dunlin_agents", "Agents of the fleet or peers of the group, by cell and state.");
   for (const auto& [cell, count] : cells) {
     family.add(count.reporting, {{"cell", cell}, {"state", "reporting"}});
     family.add(count.away, {{"cell", cell}, {"state", "away"}});
@@ -106,8 +110,10 @@ void add_agents(MetricsPage& page, const std::vector<Awaited>& nodes) {
 
 // Chooses at most `nodes_max` nodes that get their own series in /metrics, and sorts them by id. If
 // there are too many nodes, each kind of problem gets up to a quarter of the places for its worst
-// nodes. The nodes with the lowest ids fill the rest, so that the choice is stable between scrapes.
-std::vector<Awaited> choose_listed(std::vector<Awaited> all, std::size_t nodes_max) {
+// nodes. The other nodes that an alert may name come next. The nodes with the lowest ids fill the
+// rest, so that the choice is stable between scrapes.
+std::vector<Awaited> choose_listed(std::vector<Awaited> all, const std::set<NodeId>& troubled,
+                                   std::size_t nodes_max) {
   const auto by_id = [](const Awaited& a, const Awaited& b) {
     return a.status->node < b.status->node;
   };
@@ -129,12 +135,35 @@ std::vector<Awaited> choose_listed(std::vector<Awaited> all, std::size_t nodes_m
   add_worst([](const Awaited& node) { return node.lost_entries > 0; }, &Awaited::lost_entries);
   add_worst([](const Awaited& node) { return node.status->certified_until > 0; },
             [](const Awaited& node) { return -node.status->certified_until; });
+  const auto is_long = [](const auto& silence) { return silence.second > kSilentSecondsMax; };
+  std::ranges::stable_sort(all, {}, [&](const Awaited& node) {
+    return std::tuple(!troubled.contains(node.status->node), !is_away(*node.status),
+                      std::ranges::none_of(node.status->inputs.silent, is_long));
+  });
   for (auto node = all.begin(); listed.size() < nodes_max; ++node) listed.insert(*node);
   return {listed.begin(), listed.end()};
 }
 
-void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
+// In a group, all nodes have the same role, whichever of them reports it.
+std::string role_label(const NodeStatus& node, const node::NodeReport& report) {
+  return std::string(name_of(report.group ? Role::peer : node.role));
+}
+
+// Returns whether we would know of a problem of the node. Returns nothing if that is the job of
+// another gateway. Alerts go on while nobody would know.
+std::optional<bool> is_heard(const NodeStatus& node, const node::NodeReport& report) {
+  if (node.node == report.self) return true;
+  if (is_away(node)) return false;
+  if (!is_in_touch(node) || node.role == Role::gateway) return std::nullopt;
+  return node.storage.has_value();  // it has reported since our start
+}
+
+void add_listed(MetricsPage& page, const std::vector<Awaited>& listed,
+                const node::NodeReport& report) {
   auto& info = page.gauge("dunlin_node_info", "Always 1; the labels describe the node.");
+  auto& heard = page.gauge("dunlin_node_heard",
+                           "1 if this program has the present state of the node; 0 if it is away, "
+                           "or has yet to report.");
   auto& lag = page.gauge("dunlin_node_lag_seconds",
                          "Age of the oldest entry of the node that is missing here.");
   auto& stale = page.gauge("dunlin_node_staleness_seconds",
@@ -158,19 +187,18 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
   auto& refused =
       page.counter("dunlin_node_readings_refused_total",
                    "Readings that the log of the node refused since its program started.");
-  auto& silent =
-      page.gauge("dunlin_stream_silent_seconds",
-                 "Time since the last reading of a stream, as last reported by its node.");
   for (const Awaited& each : listed) {
     const NodeStatus& node = *each.status;
     const MetricsPage::Labels id{{"node", node.node.to_string()}};
-    info.add(1, {id[0],
-                 {"name", node.name},
-                 {"cell", node.cell},
-                 {"role", std::string(name_of(node.role))}});
-    lag.add(to_seconds(each.lag.age), id);
-    stale.add(to_seconds(each.lag.staleness), id);
-    if (node.last_seen > 0) seen.add(to_seconds(Duration(node.last_seen)), id);
+    info.add(1,
+             {id[0], {"name", node.name}, {"cell", node.cell}, {"role", role_label(node, report)}});
+    if (const std::optional<bool> is = is_heard(node, report)) heard.add(*is, id);
+    // A node that is cut off from the others must not vouch for itself.
+    if (node.node != report.self) {
+      lag.add(to_seconds(each.lag.age), id);
+      stale.add(to_seconds(each.lag.staleness), id);
+      if (node.last_seen > 0) seen.add(to_seconds(Duration(node.last_seen)), id);
+    }
     if (node.silence_max > Duration()) schedule.add(to_seconds(node.silence_max), id);
     if (node.skew) skew.add(to_seconds(*node.skew), id);
     lost.add(each.lost_entries, id);
@@ -182,8 +210,18 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
       if (!is_micro(node)) written.add(node.storage->written_bytes, id);
     }
     refused.add(node.inputs.refused, id);
-    for (const auto& [stream, time] : node.inputs.silent) {
-      if (!is_internal_stream(stream)) silent.add(time, {id[0], {"stream", stream}});
+  }
+}
+
+// Leaves out the nodes that are not in touch, because their reports may be outdated.
+void add_silences(MetricsPage& page, const std::vector<Awaited>& listed) {
+  auto& silent =
+      page.gauge("dunlin_stream_silent_seconds", "Time since the last reading of a stream.");
+  for (const Awaited& each : listed) {
+    if (!is_in_touch(*each.status)) continue;
+    const std::string node = each.status->node.to_string();
+    for (const auto& [stream, time] : each.status->inputs.silent) {
+      if (!is_internal_stream(stream)) silent.add(time, {{"node", node}, {"stream", stream}});
     }
   }
 }
@@ -345,8 +383,10 @@ void add_resources(MetricsPage& page) {
 
 }  // namespace
 
-void add_node_metrics(MetricsPage& page, const node::NodeReport& report, std::size_t nodes_max) {
+void add_node_metrics(MetricsPage& page, const node::NodeReport& report,
+                      const std::set<NodeId>& troubled, std::size_t nodes_max) {
   std::vector<Awaited> nodes;
+  std::optional<Awaited> self;
   std::uint64_t entries = 0;
   for (const NodeStatus& node : report.nodes) {
     Awaited each{&node, lag_of(node, report.now)};
@@ -355,15 +395,24 @@ void add_node_metrics(MetricsPage& page, const node::NodeReport& report, std::si
       each.lost_entries += log.lost_entries;
     }
     if (is_awaited(node, report)) nodes.push_back(each);
+    if (node.node == report.self) self = each;
   }
+  // An agent of a fleet knows neither the other agents nor the name that people have given it.
+  const bool is_agent = self && self->status->role == Role::agent && !report.group;
+  auto& own =
+      page.gauge("dunlin_self_info", "Always 1; the labels describe the node that answers.");
+  if (self)
+    own.add(1, {{"node", report.self.to_string()}, {"role", role_label(*self->status, report)}});
   add_peers(page, nodes);
-  add_agents(page, nodes);
+  if (!is_agent) add_agents(page, nodes, report.group.has_value());
   add_cells(page, nodes, report.now.mono);
-  const std::vector<Awaited> listed = choose_listed(nodes, nodes_max);
-  add_listed(page, listed);
+  std::vector<Awaited> listed = choose_listed(nodes, troubled, nodes_max);
   add_links(page, listed, report);
   page.gauge("dunlin_nodes_unlisted", "Nodes without series of their own.")
       .add(nodes.size() - listed.size());
+  if (self && !is_agent) listed.push_back(*self);
+  add_listed(page, listed, report);
+  add_silences(page, listed);
   add_traffic(page, report);
   add_storage(page, report.disk, entries);
   add_trouble(page, report);

@@ -2,6 +2,7 @@
 
 #include <prometheus/histogram.h>
 
+#include <set>
 #include <string>
 
 #include "common/base/telemetry/metrics_page.h"
@@ -9,10 +10,11 @@
 
 namespace dunlin::api {
 
-// Adds the metrics of replication and storage. At most `nodes_max` nodes get their own series. All
-// others still count in the totals for each cell and in dunlin_nodes_unlisted. O(nodes log nodes).
+// Adds the metrics of replication and storage. At most `nodes_max` other nodes get their own
+// series, and the `troubled` ones are among the first. All others still count in the totals for
+// each cell and in dunlin_nodes_unlisted. O(nodes log nodes).
 void add_node_metrics(telemetry::MetricsPage& page, const node::NodeReport& report,
-                      std::size_t nodes_max = 1000);
+                      const std::set<NodeId>& troubled = {}, std::size_t nodes_max = 1000);
 // Adds the version and the resources of this process, and the expiry of the certificate in a file.
 void add_process_metrics(telemetry::MetricsPage& page, const std::string& certificate_file);
 

@@ -15,8 +15,8 @@ namespace {
 using replication::NodeStatus;
 using Problems = std::vector<Problem>;
 
-// A node has a problem when it crosses one of these limits. Keep them equal to those of the alerts
-// in docker/prometheus/rules.
+// A node has a problem when it crosses one of these limits. docker/prometheus/rules has those of
+// clocks and certificates, too.
 constexpr Duration kLagMax = std::chrono::minutes(10);
 constexpr Duration kSkewMax = std::chrono::seconds(5);
 constexpr Duration kRenewAhead = std::chrono::days(21);
@@ -178,8 +178,9 @@ Problem reported_problem(const NodeStatus& node, const replication::Vector::Prob
         "device_copied", cause,
         {.advice = "If it replaces the original, run `dunlin device replace ORIGINAL NODE_ID`."});
   const bool accepted = std::ranges::count(kOfDevices, said.code) > 0;
-  return notice_unless(
-      said.warning, make_problem(*problem_table::find(accepted ? said.code : "reported"), cause));
+  Problem problem = make_problem(*problem_table::find(accepted ? said.code : "reported"), cause);
+  if (!accepted && problem_table::find(said.code) != nullptr) problem.subject = said.code;
+  return notice_unless(said.warning, std::move(problem));
 }
 
 Problem offline_problem(const NodeStatus& node) {
@@ -333,9 +334,9 @@ Problems problems_of(const NodeStatus& node, bool offline, const node::NodeRepor
   if (offline && report.broker.connected) out.push_back(offline_problem(node));
   // Laptops and scripts come and go, so an absent peer needs no attention.
   if (offline && report.group && report.listens())
-    out.push_back(make_notice("offline",
-                              "Neither this peer nor its neighbours have a link with it.",
-                              {.since = node.last_seen}));
+    out.push_back(make_notice(
+        "offline", "The peer is away. Neither this one nor its neighbours have a link with it.",
+        {.since = node.last_seen}));
   if (!offline) {
     check_running(node, report, out);
     if (node.node != report.self) {

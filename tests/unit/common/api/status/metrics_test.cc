@@ -87,7 +87,7 @@ node::NodeReport full_report() {
 std::string page_of(const node::NodeReport& report, std::size_t nodes_max = 1000) {
   telemetry::MetricsPage page;
   add_process_metrics(page, "");
-  add_node_metrics(page, report, nodes_max);
+  add_node_metrics(page, report, {}, nodes_max);
   for (auto& family : page.families) {
     for (auto& [value, labels] : family.samples) {
       if (!labels.empty() && labels[0].first == "node") labels[0].second.resize(4);
@@ -158,6 +158,38 @@ TEST(Metrics, ANodeThatIsAwayIsStaleAndOneThatSleepsAlarmsNobody) {
                                    R"(dunlin_agents{cell="north",state="away"} 1)",
                                    R"(dunlin_node_staleness_seconds{node="0003"} 900)",
                                    R"(dunlin_staleness_seconds_max{cell="north"} 70)"});
+}
+
+TEST(Metrics, SaysWhetherItWouldKnowTheProblemsOfANode) {
+  node::NodeReport report;
+  add_peer(report, 1, {}).storage = {1, 1, 1};
+  add_peer(report, 2, {});
+  add_peer(report, 3, {}).state = PeerState::down;
+  report.nodes.back().inputs.silent = {{"outdated", 9}};
+  add_peer(report, 4, {}).state = PeerState::remote;
+  const std::string page = page_of(report);
+  expect_samples(page,
+                 {R"(dunlin_node_heard{node="0001"} 1)", R"(dunlin_node_heard{node="0002"} 0)",
+                  R"(dunlin_node_heard{node="0003"} 0)"});
+  EXPECT_EQ(page.find(R"(dunlin_node_heard{node="0004"})"), std::string::npos);
+  EXPECT_EQ(page.find("outdated"), std::string::npos);
+}
+
+TEST(Metrics, APeerCountsAndDescribesItselfButAnAgentDoesNot) {
+  node::NodeReport report;
+  report.self = add_peer(report, 1, {}, "").node;
+  report.nodes.back().inputs.silent = {{"air", 7}};
+  EXPECT_EQ(page_of(report).find("dunlin_agents{"), std::string::npos);
+  EXPECT_EQ(page_of(report).find("dunlin_node_info{"), std::string::npos);
+  report.group.emplace();
+  report.nodes.back().role = Role::gateway;
+  add_peer(report, 2, {}, "").role = Role::peer;
+  const std::string page = page_of(report);
+  expect_samples(page, {R"(dunlin_agents{cell="",state="reporting"} 2)",
+                        R"(dunlin_self_info{node="0001",role="peer"} 1)",
+                        R"(dunlin_node_info{node="0001",name="",cell="",role="peer"} 1)",
+                        R"(dunlin_stream_silent_seconds{node="0001",stream="air"} 7)"});
+  EXPECT_EQ(page.find(R"(last_seen_timestamp_seconds{node="0001"})"), std::string::npos);
 }
 
 TEST(Metrics, DerivesPeersAndCellsFromTheNodes) {
@@ -234,7 +266,7 @@ TEST(Metrics, SeriesOfNodesEndAtABound) {
     return samples(page_of(s)).size();
   };
   EXPECT_EQ(lines_of(5000), lines_of(1000));
-  EXPECT_LE(lines_of(1000) - lines_of(0), 11'011U) << "as metrics.md says";
+  EXPECT_LE(lines_of(1000) - lines_of(0), 12'011U) << "as metrics.md says";
 }
 
 TEST(Metrics, LeavesOutUnknownValues) {
