@@ -30,12 +30,12 @@ groups:
             or dunlin:alert:firing{alertname="DunlinProblem"} and on (node, code, severity, subject) dunlin:node:problem)
         for: 5m
         keep_firing_for: 5m
+        # No result is empty, because the series ALERTS would then show the template.
         labels: &node
-          cell: '{{ range printf "dunlin:node:info{node=%q}" $labels.node | query }}{{ .Labels.cell }}{{ end }}'
-          role: '{{ range printf "dunlin:node:info{node=%q}" $labels.node | query }}{{ .Labels.role }}{{ end }}'
+          cell: '{{ range printf "dunlin:node:info{node=%q, cell=~`.+`}" $labels.node | query }}{{ .Labels.cell }}{{ else }}-{{ end }}'
+          role: '{{ range printf "dunlin:node:info{node=%q}" $labels.node | query }}{{ .Labels.role }}{{ else }}-{{ end }}'
           labels: >-
-            {{ with printf "dunlin:node:label{node=%q}" $labels.node | query | sortByLabel "label" -}}
-            {{ range . }},{{ .Labels.label }}{{ end }},{{ end }}
+            ,{{ range printf "dunlin:node:label{node=%q}" $labels.node | query | sortByLabel "label" }}{{ .Labels.label }},{{ end }}
         annotations:
           name: &name '{{ range printf "dunlin:node:info{node=%q}" $labels.node | query }}{{ .Labels.name }}{{ end }}'
           summary: >-

@@ -145,17 +145,25 @@ groups:
           unless (abs(time() - dunlin:stream:silent_seconds - on (node) group_left ()
                       max by (node) (ALERTS_FOR_STATE{alertname="DunlinProblem", code="input_failing"})) < 900)
           unless (dunlin:stream:silent_seconds{tags!=""} and on (node, stream) (dunlin:stream:silent_seconds{tags=""} > 3000))
-      # Some streams are silent for days, such as that of a door. So each is compared with its own last
-      # week. A series with tags has no values while it reports. A silence that was too long stays so.
+      # Some streams are silent for days, such as that of a door. So each may be silent three times as long as
+      # in the week before, and for a day while it is new. The limit is fixed when a silence begins. A series
+      # with tags has values only from the second hour of a silence.
+      - record: dunlin:stream:fresh
+        expr: 0 * (dunlin:stream:silent_seconds{tags=""} < 1200 or dunlin:stream:silent_seconds{tags!=""} < 4200)
+      - record: dunlin:stream:limit_seconds
+        expr: >
+          dunlin:stream:fresh + 86400
+            unless on (node, stream) last_over_time(dunlin:stream:silent_seconds{tags=""}[1d] offset 1d)
+          or dunlin:stream:fresh + 3 * max_over_time(dunlin:stream:usual_seconds[7d])
+          or dunlin:stream:fresh
+          or last_over_time(dunlin:stream:limit_seconds[1d]) and dunlin:stream:silent_seconds
       - record: dunlin:stream:dead_seconds
         expr: >
           dunlin:stream:silent_seconds > 3600
-          and (dunlin:stream:unexplained_seconds > 3 * max_over_time(dunlin:stream:usual_seconds[7d] offset 1d)
-               or dunlin:stream:unexplained_seconds{tags!=""}
-                  and on (node, stream) last_over_time(dunlin:stream:usual_seconds{tags=""}[1h] offset 1d)
-                  unless last_over_time(dunlin:stream:usual_seconds{tags!=""}[7d] offset 1d)
-               or dunlin:stream:silent_seconds >= last_over_time(dunlin:stream:dead_seconds[1d])
+          and (dunlin:stream:unexplained_seconds > dunlin:stream:limit_seconds
                or dunlin:stream:silent_seconds and on (node, stream, tags) dunlin:alert:firing{stream!=""})
-      # An outage must not become the measure of what is usual.
+      # An outage must not become the measure of what is usual. A series with tags has no other measure.
       - record: dunlin:stream:usual_seconds
-        expr: dunlin:stream:unexplained_seconds unless dunlin:stream:dead_seconds{tags=""}
+        expr: >
+          dunlin:stream:unexplained_seconds{tags=""} unless dunlin:stream:dead_seconds
+          or dunlin:stream:unexplained_seconds{tags!=""} unless dunlin:stream:fresh

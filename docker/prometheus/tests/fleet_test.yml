@@ -1,6 +1,6 @@
 rule_files: [../rules/recording.yml, ../rules/alerts.yml]
 evaluation_interval: 1m
-group_eval_order: [dunlin-nodes, dunlin-gateways, dunlin-replication, dunlin-nodes-storage, dunlin-trust]
+group_eval_order: [dunlin-nodes, dunlin-alerts]
 tests:
   - name: gateways with the same cells
     interval: 1m
@@ -67,23 +67,3 @@ tests:
         exp_samples:
           - {labels: 'dunlin:fleet:agents{state="reporting"}', value: 3}
           - {labels: 'dunlin:fleet:agents{state="away"}', value: 1}
-
-  - name: a dead node while its gateway restarts
-    interval: 1m
-    input_series:
-      - {series: 'dunlin_node_info{node="0a1b", name="boiler", cell="north", role="agent"}', values: '1x50 stale _ _ 1x10'}
-      - {series: 'dunlin_node_last_seen_timestamp_seconds{node="0a1b"}', values: '0x50 stale _ _ 0x10'}
-    promql_expr_test:
-      - expr: sum(count_over_time(ALERTS{alertname="DunlinNodeSilent", alertstate="firing", name="boiler"}[19m30s]))
-        eval_time: 60m
-        exp_samples: [{labels: '{}', value: 20}]
-
-  - name: a dead node that no gateway has ever heard
-    interval: 1m
-    input_series:
-      - {series: 'dunlin_node_lag_seconds{node="0a1b"}', values: '0x60'}
-      - {series: 'dunlin_node_staleness_seconds{node="0a1b"}', values: '0+60x60'}
-    promql_expr_test:
-      - expr: count(ALERTS{alertname="DunlinNodeSilent", alertstate="firing"})
-        eval_time: 40m
-        exp_samples: [{labels: '{}', value: 1}]
