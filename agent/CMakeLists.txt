@@ -6,7 +6,8 @@ target_compile_options(dunlin_micro PRIVATE -O2)
 add_subdirectory(updater)
 dunlin_library(agent
   SOURCES
-    agent.cc agent_config.cc http/endpoints.cc http/former_users.cc http/influx_writers.cc
+    agent.cc agent_config.cc http/backlog.cc http/endpoints.cc http/former_users.cc
+    http/influx_writers.cc
     manage/absences.cc manage/commands.cc manage/device.cc manage/diagnosis.cc manage/input_reports.cc
     manage/link_orders.cc manage/questions.cc manage/reconciler.cc manage/schema_reports.cc
     manage/settings.cc manage/updates.cc rules/outputs.cc rules/rules.cc

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/http/backlog.h"
 #include "agent/http/former_users.h"
 #include "agent/http/influx_writers.h"
 #include "common/api/read/queries.h"
@@ -69,6 +70,7 @@ Result<api::HttpApi*> start_http_api(feature::Context& context) {
   FormerUsers& users = context.keep(std::make_unique<FormerUsers>(data_dir + "/" + kUsersFile));
   api.guard().recognise(users);
   context.on_status(std::bind_front(&FormerUsers::add_problem, &users));
+  context.on_status(std::bind_front(add_backlog, std::ref(context)));
   api.queries().on_correction(std::bind_front(refuse_correction, std::ref(api.queries()), way));
   answer_influx_writers(context, api, way);
   DUNLIN_TRY(api.start());

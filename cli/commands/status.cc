@@ -58,6 +58,20 @@ std::string events_text(const json& status) {
   return text.empty() ? "" : "\nFrom the events:\n" + text;
 }
 
+// Only an agent that reaches no gateway has a backlog.
+std::string backlog_text(const json& status) {
+  if (!status.contains("backlog")) return "";
+  const json& backlog = status.at("backlog");
+  const std::int64_t readings = backlog.at("readings");
+  const json& seconds = backlog.at("room_seconds");
+  return "\n" + count_of(readings, "reading") + (readings == 1 ? " waits" : " wait") +
+         " for a gateway. " +
+         (backlog.at("room_bytes") == 0 ? "The room for them is full.\n"
+          : seconds.is_null()           ? "It is too early to say how long the room will last.\n"
+                                        : "At the present rate, the room lasts about " +
+                                              age_text(seconds.get<double>()) + " more.\n");
+}
+
 Result<int> print_status(const NodeArguments& args) {
   DUNLIN_ASSIGN(const json status, report_of(args, "status"));
   if (args.format == "json") {
@@ -86,7 +100,7 @@ Result<int> print_status(const NodeArguments& args) {
   const std::int64_t more =
       status.at("problems_total").get<std::int64_t>() - std::ssize(status.at("problems"));
   if (more > 0) text += "\nThis list leaves out " + count_of(more, "less urgent problem") + ".\n";
-  text += events_text(status);
+  text += events_text(status) + backlog_text(status);
   if (const json room = status.value("storage", json::object());
       room.value("days_left", json()) > 0)
     text += std::string("\nAt the present rate, ") +

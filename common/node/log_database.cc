@@ -31,6 +31,7 @@
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
 #include "common/node/process_clock.h"
+#include "common/node/size_reserve.h"
 #include "common/node/topics.h"
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/node/transport/mqtt/proxy.h"
@@ -52,9 +53,6 @@ constexpr std::uint64_t kWalBytesMax = 4 * 1024 * 1024;
 // Small pages reduce flash wear: a small commit of an agent then fits into one block of the disk.
 constexpr std::uint64_t kAgentPageBytes = 512;
 constexpr std::uint64_t kAgentWalBytesMax = 256 * 1024;
-constexpr std::uint64_t kWalShare = 8;
-// Bytes that may be written between two checks of disk usage.
-constexpr std::uint64_t kUnseenBytes = 512 * 1024;
 // A merged segment may span at most 1/8 of the retention period. Only whole segments can be
 // deleted, so a longer span would keep the oldest readings for too long.
 constexpr int kAgeShare = 8;
@@ -285,7 +283,7 @@ storage::LogStore::Options file_options(const LogDatabaseOptions& options,
   file.cache_bytes = gateway ? 8 * 1024 * 1024 : 128 * 1024;
   const std::uint64_t wal = gateway ? kWalBytesMax : kAgentWalBytesMax;
   file.wal_bytes_max =
-      options.size_limit() == 0 ? wal : std::min(wal, options.size_limit() / kWalShare);
+      options.size_limit() == 0 ? wal : std::min(wal, options.size_limit() / node::kWalShare);
   file.history = gateway;
   if (gateway) file.merging.fan_in = 8;  // a query of the whole fleet pays for each segment
   if (options.role == Role::agent) file.page_bytes = kAgentPageBytes;
@@ -326,8 +324,8 @@ Result<node::NodeOptions> node_options(const LogDatabaseOptions& options) {
 void bound_storage(const LogDatabaseOptions& options, storage::LogStore::Options& file,
                    node::NodeOptions& node) {
   const bool gateway = options.role == Role::gateway;
-  const std::uint64_t share = options.size_limit() / kWalShare;
-  const std::uint64_t reserve = file.wal_bytes_max + std::min(kUnseenBytes, share);
+  const std::uint64_t share = options.size_limit() / node::kWalShare;
+  const std::uint64_t reserve = file.wal_bytes_max + node::unseen_bytes(options.size_limit());
   const std::uint64_t bound = options.size_limit() - (options.size_limit() == 0 ? 0 : reserve);
   if (bound > 0)
     node.disk.check_bytes = std::clamp<std::uint64_t>(bound / 64, 16 * 1024, node.disk.check_bytes);
