@@ -968,8 +968,9 @@ void Node::note_own_readings(const Write& write) {
   for (const SegmentRecord& segment : write.segments) {
     const SegmentInfo& info = segment.info;
     if (info.log.node != replica_.self() || holds_tables(info.log.track)) continue;
-    const UtcMicros earliest = info.readings > 0 && info.boots.empty() ? info.time_min : 0;
-    own_earliest_ = std::min(own_earliest_.value_or(earliest), earliest);
+    // Own readings without UTC are those of the present, so they hide no earlier one.
+    if (info.time_min <= info.time_max)
+      own_earliest_ = std::min(own_earliest_.value_or(info.time_min), info.time_min);
   }
 }
 

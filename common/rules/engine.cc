@@ -109,24 +109,6 @@ void Engine::note_lead(Series& series, const Input& reading, UtcMicros now) {
     warn("a sensor's clock is over a minute ahead, which delays its alerts", now);
 }
 
-// Warns if samples that begin no episode would have fired the rule, had they come in time.
-void Engine::note_late(Series& series, const Sample& sample, Verdict verdict, UtcMicros now) {
-  const bool covered = series.firing() || sample.time <= series.alert.episode.ended ||
-                       sample.time >= series.met_since.value_or(kNever);
-  if (!sample.lag || covered || sample.time < series_.at("").first_seen) return;
-  if (verdict != Verdict::met || (condition_.hours && !condition_.hours->includes(sample.time))) {
-    if (has_all_fields(sample)) series.late_until = 0;
-    return;
-  }
-  if (sample.time < series.late_from || sample.time >= series.late_until) {
-    const UtcMicros newest = newest_time(series.values);
-    series.late_from = sample.time;
-    series.late_until = sample.time < newest ? newest : kNever;
-  }
-  if (sample.time - series.late_from >= condition_.hold.count())
-    warn("readings met the condition, but came too late for an alert; run `dunlin rule test`", now);
-}
-
 // Returns whether a sample of this series also counts for the series "", as a sign of life of the
 // whole stream.
 bool Engine::stands_for_stream(const std::string& key, UtcMicros now) {
@@ -245,7 +227,6 @@ void Engine::take(Entry& entry, const Sample& sample, UtcMicros now) {
   fire_if_due(entry, sample.time - 1);
   if (!merge_values(series.values, sample.values)) {
     const Verdict verdict = verdict_of(entry.first, sample.values);
-    note_late(series, sample, verdict, now);
     // A late reading changes no value, but it can show that the condition was not met throughout.
     if (!has_all_fields(sample) || verdict == Verdict::met) return;
     if (pending && sample.time > series.met_since) series.met_since = series.tested_at;
@@ -255,13 +236,11 @@ void Engine::take(Entry& entry, const Sample& sample, UtcMicros now) {
   }
   if (sample.history && !series.met_since) {
     const Verdict verdict = verdict_of(entry.first, series.values);
-    note_late(series, sample, verdict, now);
     if (verdict != Verdict::met) return series.history_met_since.reset();
     if (!series.history_met_since && condition_.hold > Duration())
       series.history_met_since = newest_time(series.values);
     return;
   }
-  series.late_until = std::min(series.late_until, sample.time);
   if (sample.lag && !sample.history) {
     // One late reading does not show a slow clock. If its duration is over, it waits only briefly.
     const bool overdue = series.lag < kLeadMax && *sample.lag > condition_.hold;

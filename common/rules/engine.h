@@ -40,7 +40,6 @@ struct Series {
   Duration lag{};            // that of the newest sample; the next one may be equally late
   UtcMicros first_seen = 0, last_seen = 0;  // the series "" is first seen when the rule begins
   // These times serve only warnings, and are not saved.
-  UtcMicros late_from = 0, late_until = 0;       // late readings meet the condition in this span
   UtcMicros future_time = 0, future_logged = 0;  // of the last reading, if it was dated ahead
   bool established = false;  // the series has reported for a while, unlike a passing car
   bool unreported = false;   // the host has yet to pass the alert on, so the engine keeps it
@@ -167,7 +166,6 @@ class Engine {
   void push(Entry& entry, Sample sample, UtcMicros now);
   void drain(Entry& entry, UtcMicros until, UtcMicros now);
   void take(Entry& entry, const Sample& sample, UtcMicros now);
-  void note_late(Series& series, const Sample& sample, Verdict verdict, UtcMicros now);
   void note_lead(Series& series, const Input& reading, UtcMicros now);
   void take_sign_of_life(Entry& entry, UtcMicros time, UtcMicros now);
   Verdict verdict_at(const Entry& entry, UtcMicros time);

@@ -87,11 +87,14 @@ Result<Present> present_of_view(query::Reader& reader, const Formula::Operand& o
 
 class PresentReader {
  public:
-  explicit PresentReader(Snapshot& context) : context_(context) {}
+  // With `at`, that time stands for the present.
+  PresentReader(Snapshot& context, std::optional<UtcMicros> at)
+      : context_(context), now_(at.value_or(utc_now())), is_past_(at.has_value()) {}
 
   Result<Present> read(const Formula::Operand& operand, const ChosenFields& field) {
     DUNLIN_TRY(check_operand(operand, field));
-    DUNLIN_ASSIGN(Present present, newest_values(operand, field));
+    DUNLIN_ASSIGN(Present present,
+                  is_past_ ? past_values(operand, field) : newest_values(operand, field));
     if (operand.kind == Kind::value) return present;
     DUNLIN_ASSIGN(const std::int64_t window, window_of(operand));
     DUNLIN_ASSIGN(const bool amounts, are_amounts(context_, operand, field, present.members));
@@ -139,6 +142,29 @@ class PresentReader {
       const UsualPause usual = tracks[i].end_old_values(0, false);
       if (now_ - present.members[i].newest > usual.age_max(operand.may_rest))
         present.values[i] = kNoValue;
+    }
+    return present;
+  }
+
+  Result<Present> past_values(const Formula::Operand& operand, const ChosenFields& field) {
+    if (Value::of(context_, field) != nullptr)
+      return {Errc::unsupported, operand.name + " is a computed value"};
+    DUNLIN_ASSIGN(const Members members, members_of(context_, operand, field));
+    Present present;
+    if (members.empty()) return present;
+    std::set<std::size_t> all;
+    for (std::size_t i = 0; i < members.size(); ++i) all.insert(i);
+    DUNLIN_ASSIGN(Tracks tracks,
+                  TrackReader(context_).read(field, request_for(members, all, {now_, now_}),
+                                             {.before = UsualPause::kPauses + 1}));
+    for (auto& [i, track] : tracks) {
+      std::erase_if(track.samples, [&](const Track::Sample& each) { return each.time > now_; });
+      if (track.samples.empty()) continue;
+      const Track::Sample last = track.samples.back();
+      const bool is_stale =
+          now_ - last.time > track.end_old_values(0, false).age_max(operand.may_rest);
+      present.members.emplace_back(members[i]).newest = last.time;
+      present.values.push_back(is_stale ? kNoValue : last.value);
     }
     return present;
   }
@@ -205,7 +231,8 @@ class PresentReader {
   }
 
   Snapshot& context_;
-  const UtcMicros now_ = utc_now();
+  const UtcMicros now_;
+  const bool is_past_;
 };
 
 // The day's energy times the present price is not the day's cost.
@@ -222,7 +249,8 @@ Result<void> check_windows(const Formula& formula) {
   return {};
 }
 
-Result<std::vector<Present>> read_operands(query::Reader& reader, const Formula& formula) {
+Result<std::vector<Present>> read_operands(query::Reader& reader, const Formula& formula,
+                                           std::optional<UtcMicros> at = {}) {
   std::vector<Present> all(formula.operands.size());
   std::vector<std::size_t> of_views;
   std::set<std::string> streams;
@@ -234,7 +262,7 @@ Result<std::vector<Present>> read_operands(query::Reader& reader, const Formula&
         continue;
       }
       streams.insert(field->stream->name);
-      DUNLIN_ASSIGN(all[i], PresentReader(context).read(formula.operands[i], *field));
+      DUNLIN_ASSIGN(all[i], PresentReader(context, at).read(formula.operands[i], *field));
       for (Member& each : all[i].members) each.log = nullptr;
     }
     return {};
@@ -246,6 +274,7 @@ Result<std::vector<Present>> read_operands(query::Reader& reader, const Formula&
       DUNLIN_TRY(reader.scan(kTimeMax, [&](Snapshot& context) -> Result<void> {
         return unknown_field(context, name);
       }));
+    if (at) return {Errc::unsupported, name + " belongs to a view"};
     streams.insert(view->name);
     DUNLIN_ASSIGN(all[i], present_of_view(reader, formula.operands[i], *view));
   }
@@ -310,9 +339,10 @@ Result<std::string> checked_condition(query::Reader& reader, std::string text,
   return text;
 }
 
-Result<query::Table> test_condition(query::Reader& reader, const Formula& formula) {
+Result<query::Table> test_condition(query::Reader& reader, const Formula& formula,
+                                    std::optional<UtcMicros> at) {
   DUNLIN_TRY(check_windows(formula));
-  DUNLIN_ASSIGN(const std::vector<Present> operands, read_operands(reader, formula));
+  DUNLIN_ASSIGN(const std::vector<Present> operands, read_operands(reader, formula, at));
   std::vector<Members> members;
   for (const Present& each : operands) members.push_back(each.members);
   DUNLIN_ASSIGN(const std::vector<Pair> pairs, pair_up(formula, members));

@@ -22,7 +22,9 @@ Result<std::string> checked_condition(query::Reader& reader, std::string text,
 
 // Returns the rows of a rule's query (docs/reference/rules.md, "Queries"): one for each series that
 // meets the condition or is stale, the stale ones last. Without any series, returns one row that
-// says so.
-Result<query::Table> test_condition(query::Reader& reader, const Formula& formula);
+// says so. With `at`, tests the readings up to that time, and returns `unsupported` for computed
+// values and views.
+Result<query::Table> test_condition(query::Reader& reader, const Formula& formula,
+                                    std::optional<UtcMicros> at = {});
 
 }  // namespace dunlin::formulas

@@ -6,6 +6,24 @@ namespace dunlin::gateway {
 
 namespace {
 
+// The pauses between the readings of an episode, and the one before its first reading.
+class Pauses {
+ public:
+  void add(std::int64_t pause) {
+    longest_ = std::max(longest_, pause);
+    sum_ += pause;
+    ++count_;
+  }
+  bool has_gap() const {
+    constexpr Duration kGapMin = std::chrono::minutes(1);
+    return longest_ > kGapMin.count() &&
+           (count_ == 1 || longest_ / 4 > (sum_ - longest_) / (count_ - 1));
+  }
+
+ private:
+  std::int64_t longest_ = 0, sum_ = 0, count_ = 0;
+};
+
 // Hosts the engine for one series. Its clock is the time of the samples.
 class SeriesBacktest {
  public:
@@ -25,6 +43,10 @@ class SeriesBacktest {
   const rules::SeriesId& id() const { return id_; }
   void take(const rules::Sample& sample) {
     engine_.advance(sample.time - 1);
+    const auto known = engine_.series().find(id_.key);
+    if (known == engine_.series().end() || !known->second.met_since) pauses_ = {};
+    if (previous_ != 0) pauses_.add(sample.time - previous_);
+    previous_ = sample.time;
     engine_.apply(id_.key, sample, sample.time);
   }
   // Returns whether the engine has tested the series.
@@ -48,6 +70,7 @@ class SeriesBacktest {
       return;
     }
     episode_.ended = alert.episode.ended;
+    episode_.has_gap = pauses_.has_gap();
     if (episode_.ended >= from_) visit_(id_, device_, episode_);
   }
 
@@ -57,6 +80,8 @@ class SeriesBacktest {
   const std::string device_;
   rules::Engine engine_;
   PastEpisode episode_;
+  UtcMicros previous_ = 0;  // the time of the last sample
+  Pauses pauses_;
 };
 
 // Returns the last values before the range, of all series that a running rule would still know.

@@ -10,6 +10,8 @@ struct PastEpisode {
   // episode, but a series for which a table has no limit.
   UtcMicros began = 0, fired = 0, ended = 0;
   std::string value = {};  // the value at `fired`
+  // The readings pause unusually long before or within the episode, so some may be yet to come.
+  bool has_gap = false;
 };
 using VisitEpisode =
     std::function<void(const rules::SeriesId&, const std::string& device, const PastEpisode&)>;

@@ -91,7 +91,8 @@ bool has_arrived(const std::future<Value>& future) {
 
 }  // namespace
 
-Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& condition) {
+Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& condition,
+                                  std::optional<UtcMicros> at) {
   DUNLIN_ASSIGN(const rules::QueryRule rule, rules::query_rule_of(condition));
   AlertRows rows;
   std::map<std::string, NodeId> nodes;  // by name and by id
@@ -170,7 +171,7 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& cond
   if (const std::optional<std::string> text = rules::formula_in(condition)) {
     DUNLIN_ASSIGN(const formulas::Formula formula, formulas::parse_with(reader, *text));
     reader.read_set() = {};
-    DUNLIN_ASSIGN(const query::Table all, formulas::test_condition(reader, formula));
+    DUNLIN_ASSIGN(const query::Table all, formulas::test_condition(reader, formula, at));
     DUNLIN_TRY(take(all));
   } else {
     reader.read_set() = {};

@@ -33,8 +33,9 @@ struct AlertRows {
   std::size_t corrections = 0;
 
   // Runs the query of a condition. Has the errors of Reader::query(), and `too_large` for over
-  // 1,000 alerts without a device.
-  static Result<AlertRows> read(query::Reader& reader, const std::string& condition);
+  // 1,000 alerts without a device. A formula can be tested `at` a past time.
+  static Result<AlertRows> read(query::Reader& reader, const std::string& condition,
+                                std::optional<UtcMicros> at = {});
 };
 
 // Runs the rules that are queries, each on a thread of its own, and passes their rows to engines

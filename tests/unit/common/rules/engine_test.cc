@@ -160,21 +160,6 @@ TEST_F(RuleEngine, SaysSoIfAClockJumpsAheadOrTheFutureDoesNotFit) {
   EXPECT_THAT(engine_->problem(), testing::HasSubstr("too many readings"));
 }
 
-TEST_F(RuleEngine, SaysSoIfLateReadingsWouldHaveFired) {
-  for (const bool overtaken : {true, false}) {
-    for (const int seconds : {9, 10}) {
-      start("road.speed > 100 for 10s");
-      const std::int64_t began = kDay - (overtaken ? 100 : 9000);
-      if (overtaken) write(kDay, kDay, "speed", 0);
-      write(kDay, began, "speed", 200);
-      write(kDay, began + seconds, "speed", 200);
-      write(kDay + 1, kDay + 1, "speed", 0);
-      EXPECT_FALSE(fires(kDay + 1));
-      EXPECT_EQ(engine_->problem().find("too late") != std::string::npos, seconds == 10);
-    }
-  }
-}
-
 TEST_F(RuleEngine, MissesNothingInARepeatedBatchOrBeforeItBegan) {
   engine_ = Engine(Condition::parse("road.speed > 100").value(), kDay * kSecond, {kBytes});
   write(kDay, 1, "speed", 200);
