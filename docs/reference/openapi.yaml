@@ -1758,6 +1758,14 @@ components:
         attention: {type: integer}
         clock_confirmed: {type: boolean}
         group: {type: object, properties: {port: {type: integer}, links: {type: integer}}}
+        backlog:
+          type: object
+          description: Only on an agent that reaches no gateway.
+          properties:
+            readings: {type: integer}
+            bytes: {type: integer}
+            room_bytes: {type: integer}
+            room_seconds: {type: integer, nullable: true}
         problems_total: {type: integer}
         problems: &problems
           type: array
