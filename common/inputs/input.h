@@ -112,6 +112,8 @@ class Input {
   // Returns the tags and fields that the cleaning steps name, and that no reading has had. Returns
   // none before `readings_min` readings have come. Any thread may call it.
   virtual std::vector<std::string> unmatched(std::uint64_t /*readings_min*/) const { return {}; }
+  // Returns the streams that follow from the settings, if ConfiguredInput::stream cannot name them.
+  virtual std::vector<std::string> known_streams() const { return {}; }
 };
 
 // Creates the driver selected by the `type` key of an [[input]]. The driver reads its keys from the

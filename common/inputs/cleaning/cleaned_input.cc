@@ -164,6 +164,7 @@ class CleanedInput final : public Input {
   std::vector<std::string> unmatched(std::uint64_t readings_min) const override {
     return unmatched_.after(readings_min);
   }
+  std::vector<std::string> known_streams() const override { return input_->known_streams(); }
 
  private:
   const std::unique_ptr<Input> input_;

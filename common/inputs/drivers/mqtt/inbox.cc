@@ -15,6 +15,7 @@ namespace {
 
 // The first byte of a record (docs/reference/log_format.md, "The journal").
 constexpr std::uint8_t kInboxMessage = 1, kInboxRemoved = 2, kInboxReceipts = 3;
+constexpr std::uint64_t kInboxProvisional = 1, kInboxDelayed = 2;  // the flags of a message
 constexpr std::size_t kInboxBytesMax = 16 << 20;  // twice a full mailbox, and the held messages
 constexpr std::size_t kInboxSlackBytes = 1024;
 // A broker reads acknowledgements late only in a burst, and has at most 30,000 messages in flight.
@@ -31,12 +32,13 @@ Result<Inbox::Message> read_inbox_message(PayloadReader& in, std::uint64_t& key)
   DUNLIN_ASSIGN(out.number, in.varint());
   DUNLIN_ASSIGN(key, in.varint());
   DUNLIN_ASSIGN(const std::uint64_t time, in.varint());
-  DUNLIN_ASSIGN(const std::uint8_t provisional, in.byte());
+  DUNLIN_ASSIGN(const std::uint8_t flags, in.byte());
   DUNLIN_ASSIGN(const std::uint64_t topic_bytes, in.varint());
   DUNLIN_ASSIGN(const ByteView topic, in.bytes(topic_bytes));
   out.topic = as_text(topic);
   out.payload = as_text(in.rest());
-  out.stamp = {unzigzag(time), provisional != 0};
+  out.stamp = {unzigzag(time), (flags & kInboxProvisional) != 0};
+  out.delayed = (flags & kInboxDelayed) != 0;
   return out;
 }
 
@@ -101,7 +103,7 @@ bool Inbox::knows(std::uint16_t packet, std::string_view topic, ByteView payload
 }
 
 std::uint64_t Inbox::add(std::uint16_t packet, std::string_view topic, ByteView payload,
-                         Stamp stamp) {
+                         Stamp stamp, bool delayed) {
   const Receipt receipt{receipt_key(packet, topic, payload), steady_now()};
   const std::lock_guard lock(mutex_);
   if (path_.empty()) return 0;
@@ -110,9 +112,11 @@ std::uint64_t Inbox::add(std::uint16_t packet, std::string_view topic, ByteView 
          (receipts_.size() > kReceiptsMin && receipts_.front().at + kReceiptAge < receipt.at))
     receipts_.pop_front();
 
+  const std::uint64_t flags =
+      (stamp.provisional ? kInboxProvisional : 0) | (delayed ? kInboxDelayed : 0);
   Bytes record{kInboxMessage};
-  for (const std::uint64_t each : {++last_number_, receipt.key, zigzag(stamp.time_us),
-                                   std::uint64_t{stamp.provisional}, std::uint64_t{topic.size()}})
+  for (const std::uint64_t each :
+       {++last_number_, receipt.key, zigzag(stamp.time_us), flags, std::uint64_t{topic.size()}})
     append_varint(record, each);
   record.insert(record.end(), topic.begin(), topic.end());
   record.insert(record.end(), payload.begin(), payload.end());

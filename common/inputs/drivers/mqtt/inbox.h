@@ -22,6 +22,7 @@ class Inbox {
     std::uint64_t number = 0;
     std::string topic, payload;
     Stamp stamp;
+    bool delayed = false;  // it may be much older than `stamp`
   };
 
   // Reads the file, if an earlier run has left one. Errors: those of storage::MappedRecords.
@@ -32,7 +33,8 @@ class Inbox {
   // Returns whether add() had this message. Ask only if the broker has marked it as a repetition.
   bool knows(std::uint16_t packet, std::string_view topic, ByteView payload);
   // Keeps a message, and returns its number. Returns 0 before open().
-  std::uint64_t add(std::uint16_t packet, std::string_view topic, ByteView payload, Stamp stamp);
+  std::uint64_t add(std::uint16_t packet, std::string_view topic, ByteView payload, Stamp stamp,
+                    bool delayed = false);
   // Forgets the messages whose readings the log has taken.
   void remove(const std::vector<std::uint64_t>& numbers);
 

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <fstream>
 #include <utility>
 
@@ -10,6 +11,18 @@
 #include "common/security/private_file.h"
 
 namespace dunlin::inputs {
+
+bool is_state_value(const NamedValue& value) {
+  constexpr std::string_view kDetectors[] = {"smoke", "water_leak", "carbon_monoxide",
+                                             "battery_low"};
+  if (value.is_tag() || value.cell.kind == Cell::Kind::missing) return false;
+  if (value.field.kind != FieldKind::unknown) return value.field.kind == FieldKind::state;
+  // A word in a field with a unit, such as "unavailable", is no state.
+  if (!value.field.unit.empty()) return false;
+  return value.cell.kind == Cell::Kind::boolean || value.cell.kind == Cell::Kind::text ||
+         (std::ranges::count(kDetectors, value.field.name) > 0 &&
+          (equals_literal(value, "0") || equals_literal(value, "1")));
+}
 
 void LastPayloads::take_from(const std::string& path) {
   std::ifstream file(path);
@@ -43,13 +56,8 @@ std::vector<NamedValue> LastPayloads::note_states(std::string_view topic, const 
   }
   const std::size_t tags = news.size();
   for (const NamedValue& value : reading.values) {
-    if (value.is_tag() || value.cell.kind == Cell::Kind::missing) continue;
-    // A word in a field with a unit, such as "unavailable", is no state.
-    const bool is_state =
-        value.field.kind == FieldKind::state ||
-        (value.field.kind == FieldKind::unknown && value.field.unit.empty() &&
-         (value.cell.kind == Cell::Kind::boolean || value.cell.kind == Cell::Kind::text));
-    if (is_state && note(series + value.field.name, spelling_of(value))) news.push_back(value);
+    if (is_state_value(value) && note(series + value.field.name, spelling_of(value)))
+      news.push_back(value);
   }
   if (news.size() == tags) news.clear();
   return news;

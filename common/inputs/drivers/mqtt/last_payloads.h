@@ -9,6 +9,10 @@
 
 namespace dunlin::inputs {
 
+// Returns whether a value is a state: a boolean, a text, a field of the kind `state`, or the 0 or 1
+// of a detector. Unlike a measurement, it still holds when it arrives late.
+bool is_state_value(const formats::NamedValue& value);
+
 // Remembers a hash of the last payload, or of the last states, on each MQTT topic. With it, an
 // input recognises a retained message that it has stored before. For one thread.
 class LastPayloads {
@@ -22,9 +26,8 @@ class LastPayloads {
 
   // Notes a payload. Returns false if it equals the last one on its topic.
   bool note(std::string_view topic, std::string_view payload);
-  // Notes the states of a reading, which are its booleans, texts and fields of the kind `state`.
-  // Returns those that differ from the last ones on the topic, with the reading's tags. Returns
-  // nothing if no state differs.
+  // Notes the states of a reading. Returns those that differ from the last ones on the topic, with
+  // the reading's tags. Returns nothing if no state differs.
   std::vector<formats::NamedValue> note_states(std::string_view topic,
                                                const formats::Reading& reading);
   bool empty() const { return hashes_.empty(); }

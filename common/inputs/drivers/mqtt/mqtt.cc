@@ -1,9 +1,9 @@
 #include "common/inputs/drivers/mqtt/mqtt.h"
 
 #include <algorithm>
+#include <atomic>
 #include <condition_variable>
 #include <deque>
-#include <filesystem>
 #include <fstream>
 #include <mutex>
 #include <random>
@@ -26,9 +26,11 @@
 #include "common/inputs/drivers/mqtt/first_tags.h"
 #include "common/inputs/drivers/mqtt/inbox.h"
 #include "common/inputs/drivers/mqtt/last_payloads.h"
+#include "common/inputs/drivers/mqtt/session_memory.h"
 #include "common/inputs/drivers/mqtt/topic_survey.h"
 #include "common/inputs/intake.h"
 #include "common/inputs/schedule.h"
+#include "common/node/transport/mqtt/session_events.h"
 #include "common/security/private_file.h"
 #include "dunlin/transport.h"
 
@@ -49,8 +51,9 @@ constexpr std::chrono::days kSessionExpiry{7};
 constexpr int kInFlightMax = 100;
 constexpr int kInnerTagLevelsMax = 3;  // MQTT allows "#" only at the end of a filter
 constexpr char kFieldLevel[] = "_field";
+constexpr char kClientIdPrefix[] = "dunlin";
+constexpr std::size_t kClientIdBytes = 23;  // every broker accepts so many
 constexpr int kRecentFileVersion = 1;
-constexpr std::chrono::minutes kHarmlessOutage{1};
 // A broker may deliver a reading before the retained announcement that gives its unit.
 // Each topic waits only once, because most topics have none.
 constexpr std::chrono::seconds kAnnouncementWait{3};
@@ -67,7 +70,7 @@ struct Message {
   std::string topic, payload;
   Stamp stamp;
   bool retained = false;
-  bool delayed = false;  // the broker has probably kept it during a long outage
+  bool delayed = false;  // it may have waited for long, so `stamp` is not its time
   std::chrono::steady_clock::time_point held_until =
       std::chrono::steady_clock::now() + kAnnouncementWait;
   std::optional<FirstTags::Device> device = {};  // the owner of the topic at the arrival
@@ -120,27 +123,32 @@ void add_name(Reading& reading, const FirstTags::Device& device) {
 
 // Passes messages from the transport's thread to the driver's. Drops new messages only if the
 // driver has been stuck for a while.
-class Mailbox final : public TransportEvents {
+class Mailbox final : public SessionEvents {
  public:
   using Wanted = std::function<bool(std::string_view topic, bool retained)>;
-  // `outage` says for how long the input has been away from the broker already.
-  Mailbox(InputSink& sink, Inbox& inbox, std::stop_token stop, Duration outage, Wanted wanted)
+  Mailbox(InputSink& sink, Inbox& inbox, SessionMemory& session, std::stop_token stop,
+          Wanted wanted)
       : sink_(sink),
         inbox_(inbox),
+        session_(session),
         stop_(std::move(stop)),
-        wanted_(std::move(wanted)),
-        away_since_(std::chrono::steady_clock::now() - outage) {}
+        wanted_(std::move(wanted)) {}
+
+  // Returns whether the client was connected at the last event.
+  bool is_online() const { return online_; }
 
   void on_connected() override {
+    session_.caught_up(sink_.now(), SessionMemory::Save::at_once);
     const std::lock_guard lock(mutex_);
     connected_ = true;
-    away_since_.reset();
+    online_ = true;
     filled_.notify_one();
   }
   void on_disconnected(const Error& reason) override {
     const std::lock_guard lock(mutex_);
     problem_ = reason;
-    if (!away_since_) away_since_ = std::chrono::steady_clock::now();
+    online_ = false;
+    backlog_is_old_.reset();
     connected_ = false;
     filled_.notify_one();
   }
@@ -148,30 +156,21 @@ class Mailbox final : public TransportEvents {
     on_packet(topic, payload, retained, {});
   }
   void on_packet(std::string_view topic, ByteView payload, bool retained, Packet packet) override {
-    if (!wanted_(topic, retained)) return;
-    if (packet.repeated && inbox_.knows(packet.id, topic, payload)) return;
+    const Stamp stamp = sink_.now();
+    // With QoS 1, the inbox writes to the disk anyway.
+    using enum SessionMemory::Save;
+    if (!retained) session_.caught_up(stamp, packet.id != 0 ? now_and_then : no);
+    add(topic, payload, packet, stamp, retained ? Age::retained : Age::fresh);
+  }
+  void on_queued(std::string_view topic, ByteView payload, Packet packet) override {
     const Stamp stamp = sink_.now();
     std::unique_lock lock(mutex_);
-    const auto has_room = [this] {
-      return messages_.size() < kQueueMessagesMax / kQueueWaitShare &&
-             bytes_ < kQueueBytesMax / kQueueWaitShare;
-    };
-    if (!stuck_ && !has_room()) stuck_ = !emptied_.wait_for(lock, stop_, kQueueWait, has_room);
-    if (messages_.size() >= kQueueMessagesMax || bytes_ + payload.size() > kQueueBytesMax) {
-      ++lost_;
-    } else {
-      bytes_ += payload.size();
-      // A broker begins to send its backlog before it confirms the subscriptions.
-      const bool delayed = !retained && away_since_ &&
-                           std::chrono::steady_clock::now() > *away_since_ + kHarmlessOutage;
-      messages_.push_back(
-          {std::string(topic), std::string(as_text(payload)), stamp, retained, delayed});
-      // The next subscription brings a retained message again.
-      if (packet.id != 0 && !retained && payload.size() <= kPayloadBytesMax)
-        messages_.back().number = inbox_.add(packet.id, topic, payload, stamp);
-    }
-    filled_.notify_one();
+    if (!backlog_is_old_) backlog_is_old_ = session_.is_behind(stamp);
+    const Age age = *backlog_is_old_ ? Age::delayed : Age::fresh;
+    lock.unlock();
+    add(topic, payload, packet, stamp, age);
   }
+  std::vector<std::string> former_filters() override { return session_.former_filters(); }
 
   struct Content {
     std::deque<Message> messages;
@@ -195,12 +194,39 @@ class Mailbox final : public TransportEvents {
   }
 
  private:
+  enum class Age : std::uint8_t { fresh, retained, delayed };
+
+  void add(std::string_view topic, ByteView payload, Packet packet, Stamp stamp, Age age) {
+    const bool retained = age == Age::retained, delayed = age == Age::delayed;
+    if (!wanted_(topic, retained)) return;
+    if (packet.repeated && inbox_.knows(packet.id, topic, payload)) return;
+    std::unique_lock lock(mutex_);
+    const auto has_room = [this] {
+      return messages_.size() < kQueueMessagesMax / kQueueWaitShare &&
+             bytes_ < kQueueBytesMax / kQueueWaitShare;
+    };
+    if (!stuck_ && !has_room()) stuck_ = !emptied_.wait_for(lock, stop_, kQueueWait, has_room);
+    if (messages_.size() >= kQueueMessagesMax || bytes_ + payload.size() > kQueueBytesMax) {
+      ++lost_;
+    } else {
+      bytes_ += payload.size();
+      messages_.push_back(
+          {std::string(topic), std::string(as_text(payload)), stamp, retained, delayed});
+      // The next subscription brings a retained message again.
+      if (packet.id != 0 && !retained && payload.size() <= kPayloadBytesMax)
+        messages_.back().number = inbox_.add(packet.id, topic, payload, stamp, delayed);
+    }
+    filled_.notify_one();
+  }
+
   InputSink& sink_;
   Inbox& inbox_;
+  SessionMemory& session_;
   const std::stop_token stop_;
   const Wanted wanted_;
   std::mutex mutex_;
-  std::optional<std::chrono::steady_clock::time_point> away_since_;
+  std::atomic<bool> online_ = false;
+  std::optional<bool> backlog_is_old_;  // decided at the first queued message of a connection
   std::condition_variable_any filled_, emptied_;
   bool stuck_ = false;  // a wait for room has failed since the last take()
   std::deque<Message> messages_;
@@ -260,7 +286,17 @@ class MqttInput final : public Input {
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
     TransportOptions link = options_.transport;
+    SessionMemory session;
+    const bool keeps_session = link.session_expiry.count() > 0 && !home.trial;
+    session.open(sink.now(), keeps_session && !home.memory.empty() ? home.memory + ".session" : "",
+                 home.node);
     std::optional<ClientClaim> claim;
+    // The session goes on when the topics change, also those of a preset in a new release.
+    if (link.client_id.empty() && session.client_id().starts_with(kClientIdPrefix) &&
+        session.client_id().size() == kClientIdBytes) {
+      link.client_id = session.client_id();
+      claim.emplace(link.url, link.client_id);
+    }
     for (int twin = 0; !home.trial && (!claim || !claim->held()); ++twin) {
       if (twin > 0 && !options_.transport.client_id.empty())
         return {Errc::exists, "another input has the client_id " + link.client_id};
@@ -293,11 +329,14 @@ class MqttInput final : public Input {
     for (auto& [filter, qos] : subscriptions) {
       if (trial_ && filter.starts_with("$share/")) filter.erase(0, filter.find('/', 7) + 1);
     }
+    std::set<std::string> filters;
+    for (const Transport::Subscription& each : subscriptions) filters.insert(each.filter);
+    if (const Result<void> saved = session.begin(link.client_id, std::move(filters)); !saved.ok())
+      sink.report(link.url, saved.error());
     started_ = sink.now();
     if (!home.folder.empty() && !home.trial)
       recent_file_ =
           home.folder + "/recent-" + std::to_string(short_hash(link.url + link.client_id));
-    const Duration outage = time_since_last_run();
     in_flight_ = restore_recent() ? 0 : kInFlightMax;
     save_recent(false, sink);
     flushed_ = false;
@@ -306,7 +345,7 @@ class MqttInput final : public Input {
                             std::to_string(short_hash(link.url + link.client_id)),
                         sink));
     }
-    Mailbox mailbox(sink, inbox_, stop, outage, [&](std::string_view topic, bool retained) {
+    Mailbox mailbox(sink, inbox_, session, stop, [&](std::string_view topic, bool retained) {
       if (options_.announcements.arrive_on(topic)) return true;
       if (is_ignored(topic)) return false;
       if (retained && !options_.retained) sink.may_be_quiet(kKnownSensorQuiet);
@@ -314,7 +353,8 @@ class MqttInput final : public Input {
     });
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
     Result<void> state =
-        trial_ ? try_out(mailbox, sink, stop) : drain(*transport, mailbox, sink, stop);
+        trial_ ? try_out(mailbox, sink, stop) : drain(*transport, mailbox, session, sink, stop);
+    if (mailbox.is_online()) session.caught_up(sink.now(), SessionMemory::Save::at_once);
     transport->stop(true);
     // The broker does not send again what it has delivered, so store the rest of the queue, too.
     if (state.ok()) state = store(mailbox.take(stop), true, sink);
@@ -326,6 +366,24 @@ class MqttInput final : public Input {
       if (!saved.ok()) sink.report(file, saved.error());
     }
     return unless_closed(state);
+  }
+
+  std::vector<std::string> known_streams() const override {
+    std::vector<std::string> streams;
+    if (options_.format.names_streams) return streams;
+    for (const TopicPattern& pattern : options_.topics) {
+      // The name is known if it does not depend on what stands in place of the wildcards.
+      const auto name_with = [&](char level) {
+        std::string topic = pattern.filter();
+        if (topic.starts_with("$share/")) topic.erase(0, topic.find('/', 7) + 1);
+        std::ranges::replace_if(topic, [](char c) { return c == '+' || c == '#'; }, level);
+        const std::string rest = pattern.split(topic).rest;
+        return options_.stream.name(topic, rest.empty() ? "mqtt" : rest).value_or("");
+      };
+      if (std::string name = name_with('a'); !name.empty() && name == name_with('b'))
+        streams.push_back(std::move(name));
+    }
+    return streams;
   }
 
   Result<void> take_sample(const Sample& sample, InputSink& sink) override {
@@ -359,15 +417,6 @@ class MqttInput final : public Input {
            daemon::subscription_matches(pattern.filter(), filter);
   }
 
-  // After a crash, the result includes the last run. A clock that is not set makes it large.
-  Duration time_since_last_run() const {
-    std::error_code error;
-    const auto saved = std::filesystem::last_write_time(recent_file_, error);
-    if (error) return {};
-    return std::chrono::abs(std::chrono::duration_cast<Duration>(
-        std::filesystem::file_time_type::clock::now() - saved));
-  }
-
   // Stores the messages that the last run has acknowledged. The log may have some of them.
   Result<void> replay(const std::string& file, InputSink& sink) {
     inbox_.close();
@@ -378,9 +427,11 @@ class MqttInput final : public Input {
     Mailbox::Content content;
     for (Inbox::Message& each : *left) {
       // A provisional time may belong to another boot.
+      const Stamp stamp = each.stamp.provisional ? sink.now() : each.stamp;
       content.messages.push_back({.topic = std::move(each.topic),
                                   .payload = std::move(each.payload),
-                                  .stamp = each.stamp.provisional ? sink.now() : each.stamp,
+                                  .stamp = stamp,
+                                  .delayed = each.delayed || !is_short_outage(each.stamp, stamp),
                                   .number = each.number,
                                   .replayed = true});
     }
@@ -495,17 +546,17 @@ class MqttInput final : public Input {
     return found == options_.topics.end() ? nullptr : &*found;
   }
 
-  // Returns an id that stays the same across restarts, so that the broker finds the session. It has
-  // the 23 characters that every broker accepts. `twin` tells equal inputs apart.
+  // Returns an id that stays the same across restarts, so that the broker finds the session.
+  // `twin` tells equal inputs apart.
   std::string default_client_id(const std::string& node, int twin) const {
     std::string identity = node + " " + options_.stream_text + " " + std::to_string(twin);
     for (const TopicPattern& topic : options_.topics) identity += " " + topic.filter();
     const auto digest = sha256(as_bytes(identity));
-    return "dunlin" + to_hex(digest).substr(0, 17);
+    return (kClientIdPrefix + to_hex(digest)).substr(0, kClientIdBytes);
   }
 
-  Result<void> drain(Transport& transport, Mailbox& mailbox, InputSink& sink,
-                     const std::stop_token& stop) {
+  Result<void> drain(Transport& transport, Mailbox& mailbox, SessionMemory& session,
+                     InputSink& sink, const std::stop_token& stop) {
     // Set while the input is not connected to its broker, so that the agent reports it as failing.
     std::optional<SensorWait> unconnected;
     Duration refusal_pause{};
@@ -514,10 +565,12 @@ class MqttInput final : public Input {
           held_.empty() ? mailbox.take(stop) : mailbox.take(stop, held_.front().held_until);
       if (content.problem) sink.report(options_.transport.url, *content.problem);
       if (content.problem) await_names();
+      if (content.problem) told_left_out_ = false;
       if (content.problem && !unconnected) unconnected.emplace(sink, std::chrono::seconds(1));
       if (content.connected) {
         unconnected.reset();
         sink.recovered();
+        (void)session.drop_former_filters();  // otherwise the next run removes them again
       }
       const bool refused =
           content.problem && !content.connected && content.problem->code == Errc::untrusted;
@@ -597,7 +650,7 @@ class MqttInput final : public Input {
     }
     for (const Message& message : release(std::move(content.messages), stopping, sink)) {
       done.push_back(message.number);
-      // A session keeps the subscriptions of earlier configurations.
+      // A backlog may have messages for the topics of an earlier configuration.
       const TopicPattern* const pattern = pattern_of(message.topic);
       if (pattern == nullptr) continue;
       const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
@@ -636,8 +689,24 @@ class MqttInput final : public Input {
     return message.retained && !options_.retained && !trial_;
   }
 
+  // Removes the measurements of a reading whose time is unknown. Returns whether a state is left.
+  bool reduce_to_states(Reading& reading, InputSink& sink) {
+    const auto is_measured = [](const NamedValue& value) {
+      return !value.is_tag() && value.cell.kind != Cell::Kind::missing && !is_state_value(value);
+    };
+    if (std::erase_if(reading.values, is_measured) > 0 && !std::exchange(told_left_out_, true)) {
+      sink.report(
+          options_.transport.url,
+          {Errc::timeout,
+           "measurements that waited at the broker were left out, because their time is unknown"});
+      sink.recovered();
+    }
+    return std::ranges::any_of(reading.values, is_state_value);
+  }
+
   // Notes the states of a cleaned reading. Returns whether to store what is left of the reading.
-  bool keeps(const Message& message, Reading& reading) {
+  bool keeps(const Message& message, Reading& reading, InputSink& sink) {
+    if (message.delayed && !reading.time_us && !reduce_to_states(reading, sink)) return false;
     if (options_.retained) return true;
     std::vector<NamedValue> news = last_payloads_.note_states(message.topic, reading);
     if (!gives_only_states(message)) return true;
@@ -691,7 +760,7 @@ class MqttInput final : public Input {
                   "topic " + excerpt(message.topic), streams_, sink);
     intake.set_shown();
     if (gives_only_states(message)) intake.set_quiet();  // old junk is no fault of the input
-    streams_.keep_if([&](Reading& reading) { return keeps(message, reading); });
+    streams_.keep_if([&](Reading& reading) { return keeps(message, reading, sink); });
     intake.amend_with([&](Reading& reading) {
       if (!parts.field.empty()) name_fields(reading, parts.field);
       if (device != nullptr && device->renamed) add_name(reading, *device);
@@ -722,9 +791,8 @@ class MqttInput final : public Input {
         intake.take_message(message.payload, message.stamp, std::move(parts.tags));
     streams_.keep_if({});
     DUNLIN_TRY(taken);
-    if (message.delayed && streams_.stamped() > stamped &&
-        options_.transport.session_expiry == kSessionExpiry)
-      sink.doubt_times("messages that waited at the broker got the time of their arrival");
+    if (message.delayed && streams_.stamped() > stamped)
+      sink.doubt_times("states that waited at the broker got the time of their arrival");
     return {};
   }
 
@@ -743,7 +811,8 @@ class MqttInput final : public Input {
   int in_flight_ = 0;  // so many further messages may have reached an earlier run
   Repeated repeated_ = Repeated::no;
   bool flushed_ = false;
-  bool told_unheard_ = false;  // an announced topic outside of `topics` was reported
+  bool told_unheard_ = false;   // an announced topic outside of `topics` was reported
+  bool told_left_out_ = false;  // the loss of measurements was reported for this outage
   bool trial_ = false;
   // In a test, some of the announced topics that `topics` matches, and some of the others.
   std::set<std::string> announced_, announced_elsewhere_;

@@ -34,6 +34,10 @@ constexpr std::chrono::milliseconds kHandshakePoll{1};
 constexpr int kHandshakePolls = 100;
 constexpr std::chrono::milliseconds kFirstWakeAfter{5};  // doubles each time
 constexpr int kWakesMax = 6;
+// Paho has no call that sends a ping. So we get an answer by leaving a filter that we never had.
+constexpr char kUnusedFilter[] = "dunlin-wake";
+// A steady flood of new messages looks like a backlog without an end.
+constexpr std::chrono::minutes kBacklogTimeMax{1};
 // Buffer space for pings, acks and kernel overhead.
 constexpr std::size_t kSocketReserve = 32 << 10;
 constexpr std::size_t kFiltersMax = 64;  // maximum number of topic filters in one SUBSCRIBE
@@ -122,7 +126,7 @@ class PollWakers {
     for (mqtt::async_client* const client : clients_) {
       if (client->get_server_uri() != uri) continue;
       try {
-        client->unsubscribe(std::string("dunlin-wake"));  // Paho has no call that sends a ping
+        client->unsubscribe(std::string(kUnusedFilter));
         return true;
       } catch (const std::exception&) {
         // Its connection is gone, which its own session reports.
@@ -140,7 +144,13 @@ class PollWakers {
 
 MqttSession::MqttSession(const TransportOptions& options, int protocol, const BrokerUrl& url,
                          TransportEvents& events, LinkMeter& meter)
-    : options_(options), protocol_(protocol), url_(url), events_(events), meter_(meter) {}
+    : options_(options),
+      protocol_(protocol),
+      url_(url),
+      events_(events),
+      meter_(meter),
+      session_events_(dynamic_cast<SessionEvents*>(&events)),
+      in_backlog_(session_events_ != nullptr && options.session_expiry.count() > 0) {}
 
 std::mutex& MqttSession::connecting() {
   static std::mutex mutex;
@@ -174,6 +184,8 @@ Result<void> MqttSession::connect(const std::vector<Transport::Subscription>& su
                    opened.error().context + " (through the proxy " + proxy_->address() + ")",
                    opened.error().reason};
     DUNLIN_TRY(opened);
+    // Retained messages must come after the backlog. They are newer, and a full queue drops them.
+    if (in_backlog_) DUNLIN_TRY(take_backlog());
     return subscribe(subscriptions);
   } catch (const std::exception& exception) {
     return from_exception(exception, "connecting to " + url_.address());
@@ -254,6 +266,7 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
   connected_ = true;
   if (role && !role->passed())
     return {Errc::untrusted, url_.address() + ": the broker's certificate was not checked"};
+  if (!connected->get_connect_response().is_session_present()) in_backlog_ = false;
   const mqtt::properties properties = connected->get_connect_response().get_properties();
   if (properties.contains(mqtt::property::RECEIVE_MAXIMUM)) {
     receive_maximum_ = mqtt::get<std::uint16_t>(properties, mqtt::property::RECEIVE_MAXIMUM);
@@ -286,6 +299,26 @@ void MqttSession::find_socket(const std::vector<std::uint16_t>& known_ports) {
 // Counts a message generously, if the kernel does not count it.
 void MqttSession::estimate(std::size_t message_bytes) {
   if (!metered_) meter_.add(message_bytes + message_bytes / 8 + kMessageOverheadBytes);
+}
+
+// MQTT marks neither queued messages nor their end. But a broker sends the next ones when it reads
+// our acknowledgements. So the queue is empty once a whole round trip has brought none.
+Result<void> MqttSession::take_backlog() {
+  for (const std::string& filter : session_events_->former_filters())
+    DUNLIN_TRY(unsubscribe(filter));
+  const Instant deadline = steady_now() + kBacklogTimeMax;
+  do {
+    DUNLIN_TRY(unsubscribe(kUnusedFilter));
+  } while (backlog_moved_.exchange(false) && steady_now() < deadline);
+  in_backlog_ = false;
+  return {};
+}
+
+Result<void> MqttSession::unsubscribe(const std::string& filter) {
+  expect(mqtt::token::UNSUBSCRIBE, 1);
+  client_->unsubscribe(filter, nullptr, answers_);
+  return outcome(wait_with_patience([this] { return settles_within(kSilencePoll); }),
+                 "resuming the session");
 }
 
 Result<void> MqttSession::subscribe(const std::vector<Transport::Subscription>& subscriptions) {
@@ -445,7 +478,8 @@ void MqttSession::answered(const mqtt::token& token, std::optional<Error> refusa
   const std::lock_guard lock(mutex_);
   if (token.get_type() != awaited_) return;
   if (answers_missing_ > 0) --answers_missing_;
-  if (refusal && !refusal_) refusal_ = std::move(refusal);
+  // An UNSUBSCRIBE fails harmlessly if the broker has no such subscription.
+  if (refusal && !refusal_ && awaited_ != mqtt::token::UNSUBSCRIBE) refusal_ = std::move(refusal);
   changed_.notify_all();
 }
 
@@ -593,6 +627,9 @@ void MqttSession::message_arrived(mqtt::const_message_ptr message) {
   estimate(message->get_topic().size() + bytes.size());
   const auto id =
       static_cast<std::uint16_t>(message->get_qos() > 0 ? message->c_struct().msgid : 0);
+  if (in_backlog_ && id != 0) backlog_moved_ = true;
+  if (in_backlog_ && !message->is_retained())
+    return session_events_->on_queued(message->get_topic(), bytes, {id, message->is_duplicate()});
   events_.on_packet(message->get_topic(), bytes, message->is_retained(),
                     {id, message->is_duplicate()});
 }

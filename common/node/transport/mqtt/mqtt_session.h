@@ -16,6 +16,7 @@
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/node/transport/mqtt/link_meter.h"
 #include "common/node/transport/mqtt/proxy.h"
+#include "common/node/transport/mqtt/session_events.h"
 #include "dunlin/transport.h"
 
 namespace dunlin {
@@ -30,8 +31,8 @@ namespace dunlin {
 // lock, so we never call Paho while holding a lock that they take.
 class MqttSession final : private mqtt::callback {
  public:
-  // `options`, `events` and `meter` must outlive the session. The session calls only
-  // on_message() of `events`, on Paho's thread.
+  // `options`, `events` and `meter` must outlive the session. The session passes only
+  // messages to `events`, on Paho's thread.
   MqttSession(const TransportOptions& options, int protocol, const BrokerUrl& url,
               TransportEvents& events, LinkMeter& meter);
   // Ends the connection, with a DISCONNECT unless abandon() or close() was called.
@@ -74,7 +75,7 @@ class MqttSession final : private mqtt::callback {
   std::size_t unsent_bytes() const;
 
  private:
-  // Counts the answers to CONNECT or SUBSCRIBE and keeps the first refusal.
+  // Counts the answers to one kind of request, and keeps the first refusal.
   class Answers final : public mqtt::iaction_listener {
    public:
     explicit Answers(MqttSession& session) : session_(session) {}
@@ -106,6 +107,8 @@ class MqttSession final : private mqtt::callback {
   std::uint16_t peer_port() const { return proxy_ ? *proxy_->at.port : url_.port; }
   void find_socket(const std::vector<std::uint16_t>& known_ports);
   void estimate(std::size_t message_bytes);
+  Result<void> take_backlog();
+  Result<void> unsubscribe(const std::string& filter);  // waits for the answer
   Result<void> subscribe(const std::vector<Transport::Subscription>& subscriptions);
   std::size_t filters_max() const;  // maximum number of topic filters in one SUBSCRIBE
   void send_subscribes(const std::vector<Transport::Subscription>& subscriptions);
@@ -123,6 +126,9 @@ class MqttSession final : private mqtt::callback {
   const BrokerUrl url_;
   TransportEvents& events_;
   LinkMeter& meter_;
+  SessionEvents* const session_events_;  // `events_`, or null if it is of another class
+  std::atomic<bool> in_backlog_;         // the messages that arrive may have waited at the broker
+  std::atomic<bool> backlog_moved_{false};  // set by each of them that needs an acknowledgement
   std::optional<Proxy> proxy_;
   FileDescriptor socket_;             // a duplicate of Paho's socket; none without /proc
   std::atomic<bool> metered_{false};  // the kernel counts the bytes of `socket_`

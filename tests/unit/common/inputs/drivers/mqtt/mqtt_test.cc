@@ -5,8 +5,10 @@
 
 #include <atomic>
 #include <filesystem>
+#include <functional>
 #include <random>
 
+#include "common/node/transport/mqtt/session_events.h"
 #include "dunlin/transport.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_sink.h"
@@ -26,6 +28,10 @@ struct Bus {
 
   void publish(std::string_view topic, std::string_view payload, bool retained = false) {
     events.load()->on_message(topic, as_bytes(payload), retained);
+  }
+  SessionEvents& session() { return dynamic_cast<SessionEvents&>(*events.load()); }
+  void deliver_queued(std::string_view payload) {
+    session().on_queued("zigbee2mqtt/x", as_bytes(payload), {});
   }
 };
 
@@ -377,16 +383,20 @@ class SinkWithFolder final : public InputSink {
     if (doubts_copies) doubted_rows += rows.size();
     return log.append_new(schema, std::move(rows));
   }
-  Result<Home> home() override { return Home{"node", folder_.file(".")}; }
+  Result<Home> home() override {
+    return Home{.node = node, .folder = folder_.file("."), .memory = folder_.file("input-1")};
+  }
   void report(const std::string&, const Error& error, std::uint64_t) override {
-    ADD_FAILURE() << error.context;
+    if (error.code == Errc::timeout) ++losses;
+    EXPECT_TRUE(error.code == Errc::timeout || error.code == Errc::not_connected) << error.context;
   }
   void waiting(std::optional<std::chrono::microseconds>) override {}
   void doubt_times(const std::string&) override { ++doubts; }
   void doubt_copies(bool on) override { doubts_copies = on; }
 
   test::FakeSink log;
-  int doubts = 0;
+  std::string node = "node";
+  int doubts = 0, losses = 0;
   bool doubts_copies = false;
   std::size_t doubted_rows = 0;
 
@@ -533,31 +543,105 @@ TEST_F(MqttInputTest, KeepsTheFirstTagOfEachAddress) {
   EXPECT_THAT(stored_of(replace), ElementsAre("'A' 'C'", "'B' 'B'", "'E'", "'B' 'A'"));
 }
 
-TEST_F(MqttInputTest, SaysWhenItGuessesTheTimesOfABacklog) {
+class MqttSessionTest : public MqttInputTest {
+ protected:
+  // Runs an input while `broker` acts. Returns the values of the new readings.
+  std::vector<std::string> run(const std::function<void()>& broker, const std::string& keys = "") {
+    const std::size_t before = folder_.log.rows();
+    {
+      const auto made = input(keys);
+      const std::jthread thread(
+          [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(folder_, stop).ok()); });
+      connected();
+      broker();
+    }
+    std::vector<std::string> values;
+    for (const std::string& line : folder_.log.lines())
+      values.push_back(line.substr(line.find(' ', line.find(' ') + 1) + 1));
+    values.erase(values.begin(), values.begin() + static_cast<std::ptrdiff_t>(before));
+    return values;
+  }
+  void pass(std::chrono::seconds time, bool provisional = false) {
+    folder_.log.set_now({folder_.now().time_us + Duration(time).count(), provisional});
+  }
+  void resume() {
+    bus_.deliver_queued(R"({"t":1})");
+    bus_.session().on_connected();
+  }
+  void lose_connection() { bus_.session().on_disconnected({Errc::not_connected, "lost"}); }
+
+  static constexpr std::chrono::seconds kShort{30}, kLong{120};
+  SinkWithFolder folder_;
+};
+
+TEST_F(MqttSessionTest, AnOldBacklogGivesItsStatesAndWhatHasItsOwnTime) {
+  EXPECT_THAT(run([&] {
+                bus_.deliver_queued(R"({"t":1,"wet":true})");
+                bus_.deliver_queued(R"({"t":2,"wet":false})");
+                bus_.deliver_queued(R"({"t":3,"smoke":1})");
+                bus_.deliver_queued(R"({"t":4,"smoke":35})");
+                bus_.deliver_queued(R"({"t":5,"time":"2023-01-01T00:00:00Z"})");
+                bus_.session().on_connected();
+                bus_.publish("zigbee2mqtt/x", R"({"t":6})");
+              }),
+              ElementsAre("wet=true", "wet=false", "smoke=1", "t=5", "t=6"));
+  EXPECT_EQ(folder_.losses, 1);
+  EXPECT_GT(folder_.doubts, 0);
+}
+
+TEST_F(MqttSessionTest, QueuedMeasurementsCountOnlyAfterAShortRestart) {
+  const auto kept = [&] { return run([&] { resume(); }).size(); };
+  run([&] {
+    bus_.session().on_connected();
+    pass(kLong);
+  });
+  pass(kShort);
+  EXPECT_EQ(kept(), 1U);
+  pass(kLong);
+  EXPECT_EQ(kept(), 0U);
+  pass(kLong);
+  run([] {});
+  EXPECT_EQ(kept(), 0U) << "the last run has not reached the broker";
+  pass(kShort, true);
+  EXPECT_EQ(kept(), 0U) << "the clock may have stood still";
+}
+
+TEST_F(MqttSessionTest, QueuedMeasurementsCountOnlyAfterAShortLossOfTheConnection) {
+  for (const auto outage : {kShort, kLong}) {
+    const auto values = run([&] {
+      bus_.session().on_connected();
+      pass(kLong);
+      bus_.publish("zigbee2mqtt/x", R"({"t":0})");
+      pass(outage);  // the input notices the loss late
+      lose_connection();
+      resume();
+    });
+    EXPECT_EQ(values.size(), outage == kShort ? 2U : 1U);
+  }
+}
+
+TEST_F(MqttSessionTest, ACopyOfTheFolderHasItsOwnSession) {
+  run([] {});
+  const std::string first = bus_.options.client_id;
+  run([] {}, "stream = 'other'\n");
+  EXPECT_EQ(bus_.options.client_id, first);
+  folder_.node = "copy";
+  run([] {});
+  EXPECT_NE(bus_.options.client_id, first);
+}
+
+TEST_F(MqttInputTest, DoubtsEqualMessagesFromTheRepeatedHour) {
   SinkWithFolder sink;
-  const auto doubts = [&](int hours_away, bool live, const std::string& time,
-                          const std::string& keys = "") {
-    for (const auto& file : std::filesystem::directory_iterator(sink.home()->folder))
-      std::filesystem::last_write_time(file,
-                                       file.last_write_time() - std::chrono::hours(hours_away));
-    const auto made =
-        input(time.empty() ? keys : "time = 'at'\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n");
+  for (const int doubts : {0, 1}) {
+    const auto made = input("time = 'at'\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n");
     {
       const std::jthread run(
           [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
       connected();
-      if (live) bus_.events.load()->on_connected();
-      bus_.publish("zigbee2mqtt/x", R"({"v":1,"at":")" + time + R"("})");
+      bus_.publish("zigbee2mqtt/x", R"({"v":1,"at":"2023-10-29 02:10"})");
     }
-    return std::exchange(sink.doubts, 0);
-  };
-  EXPECT_EQ(doubts(0, false, ""), 0);
-  EXPECT_EQ(doubts(1, false, ""), 1);
-  EXPECT_EQ(doubts(0, false, ""), 0);
-  EXPECT_EQ(doubts(1, true, ""), 0);
-  EXPECT_EQ(doubts(1, false, "", "where = 'v = 2'\n"), 0) << "the message gives no reading";
-  EXPECT_EQ(doubts(1, false, "2023-10-29 02:10"), 0);
-  EXPECT_EQ(doubts(0, true, "2023-10-29 02:10"), 1);
+    EXPECT_EQ(sink.doubts, doubts);
+  }
 }
 
 TEST_F(MqttInputTest, ANumberMayHaveBlanksAroundIt) {
