@@ -22,6 +22,7 @@
 #include "common/base/version.h"
 #include "common/inputs/hardware/attach.h"
 #include "common/inputs/sampling/sampler.h"
+#include "common/inputs/sources/token_writes.h"
 #include "common/inputs/trial/trial.h"
 #include "common/node/node.h"
 #include "common/tables/service/table_service.h"
@@ -40,8 +41,10 @@ void keep_heap_small() {
 
 void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler& sampler,
                    const std::stop_token& stop) {
-  context.appender = feature::make_appender(context.database(), node, context.config().database,
-                                            sampler.on_readings(), stop);
+  context.appender = inputs::guard_inputs(
+      feature::make_appender(context.database(), node, context.config().database,
+                             sampler.on_readings(), stop),
+      sampler.owners(), context.database());
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
 }

@@ -13,6 +13,7 @@
 #include "common/feature/server_copies.h"
 #include "common/inputs/hardware/attach.h"
 #include "common/inputs/sampling/sampler.h"
+#include "common/inputs/sources/token_writes.h"
 #include "common/inputs/trial/trial.h"
 #include "common/node/node.h"
 #include "common/tables/service/table_service.h"
@@ -104,8 +105,9 @@ Result<void> serve(LogDatabase& database, const daemon::NodeConfig& config, Gate
       context.keep(std::make_unique<OwnInputs>(sampler, context.problems(), config, own.outline));
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
-  context.appender =
-      feature::make_appender(database, node, config.database, sampler.on_readings(), stop);
+  context.appender = inputs::guard_inputs(
+      feature::make_appender(database, node, config.database, sampler.on_readings(), stop),
+      sampler.owners(), database);
   DUNLIN_TRY(http.start());
   if (!config.http_listen.empty()) DUNLIN_TRY(http.listen(config.http_listen));
   for (const Feature& feature : own.features) {

@@ -16,6 +16,8 @@ namespace dunlin::ingest {
 
 // The reason of the error with which SelfDefiningStreams refuses a new stream for lack of room.
 inline constexpr char kTooManyStreams[] = "too_many_streams";
+// The reason of the error for a client's reading that could pass for one of an input's sensor.
+inline constexpr char kSensorOfInput[] = "sensor_of_input";
 
 // Derives the schemas of streams from their readings, and collects the readings in one batch per
 // stream until flush(). New fields are added at the end, omitted fields get a missing value, and a

@@ -44,7 +44,7 @@ dunlin_library(inputs
     sampling/backlogs.cc sampling/database_gate.cc sampling/delivered_inputs.cc sampling/forecasts.cc
     sampling/repeats.cc sampling/sampler.cc sampling/silent_series.cc
     settings/logins.cc settings/presets.cc settings/registry.cc settings/settings_check.cc
-    sources/file_sources.cc sources/senders.cc sources/series_owners.cc
+    sources/file_sources.cc sources/senders.cc sources/series_owners.cc sources/token_writes.cc
     trial/answers.cc trial/reading_text.cc trial/trial.cc
     ${drivers}
   DEPS dunlin::ingest dunlin::daemon dunlin::expression dunlin::fleet Threads::Threads

@@ -281,6 +281,7 @@ Result<void> PostedBody::store(const StreamSchema& schema, Rows rows, bool provi
     counts_.stored += *stored;
     return {};
   }
+  counts_.hit_input = counts_.hit_input || stored.error().reason == ingest::kSensorOfInput;
   const Errc code = stored.error().code;
   if (code == Errc::invalid_argument || code == Errc::too_large) return stored.error();
   state_ = stored.error();

@@ -44,6 +44,7 @@ class PostedBody final : private ingest::BatchSink {
     std::uint64_t uncertain = 0;  // left out, because a rollup may count them
     bool includes_known = false;  // `stored` also counts the readings that were left out
     TimeSpan times = {};          // of all readings
+    bool hit_input = false;  // a reading was refused because it could pass for that of an input
   };
 
   // Returns `invalid_argument` for an unknown precision. `appender` must outlive the result.

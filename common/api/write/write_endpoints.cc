@@ -253,9 +253,13 @@ http::Response WriteEndpoints::receive(const Sender& sender, const http::Request
 http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& body,
                                       const Result<void>& fed, const std::string& receipt) {
   if (!fed.ok()) return refuse(sender, fed.error());
+  const PostedBody::Counts& counts = body.counts();
+  // A sensor that posts JSON looks only at the status of the answer.
+  if (counts.hit_input && body.is_json() && counts.stored == 0 && !counts.errors.empty())
+    return refuse(sender,
+                  {Errc::invalid_argument, counts.errors.front().error, ingest::kSensorOfInput});
   if (!sender.on_socket) refused_writers_.note_success(sender.client);
   const Api api = sender.api;
-  const PostedBody::Counts& counts = body.counts();
   http::Response response;
   if (api == Api::own) {
     nlohmann::json answer{{"stored", counts.stored}};
@@ -277,7 +281,7 @@ http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& bo
   }
   const auto deferred = std::make_shared<http::Deferred>();
   const std::lock_guard lock(mutex_);
-  if (api != Api::own && counts.refused > 0) {
+  if ((api != Api::own || counts.hit_input) && counts.refused > 0) {
     refused_ += counts.refused;
     last_refusal_ =
         "A client from " + sender.client.text() +

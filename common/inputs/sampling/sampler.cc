@@ -931,6 +931,10 @@ const Sampler::OnPosted& Sampler::on_readings() const {
   return books_->on_readings;
 }
 
+SeriesOwners& Sampler::owners() const {
+  return books_->owners;
+}
+
 void Sampler::apply(std::vector<ConfiguredInput>& wanted, const std::string& data_dir,
                     bool revive) {
   const std::lock_guard lock(books_->applying);

@@ -14,6 +14,8 @@
 
 namespace dunlin::inputs {
 
+class SeriesOwners;
+
 // Failure counts of the inputs, by their type.
 struct InputCounts {
   std::map<std::string, std::uint64_t> errors;  // malformed lines and files
@@ -58,6 +60,8 @@ class Sampler {
   using OnPosted =
       std::function<void(const StreamSchema&, const Rows&, bool provisional, bool imported)>;
   const OnPosted& on_readings() const;
+  // Returns what knows the series of the inputs, for guard_inputs().
+  SeriesOwners& owners() const;
 
   // Logs inputs that hang, and reports failing inputs and silent series to the node. Call it every
   // few seconds.

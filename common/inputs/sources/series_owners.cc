@@ -2,12 +2,15 @@
 
 #include <algorithm>
 #include <bit>
+#include <chrono>
 #include <fstream>
 #include <iomanip>
 #include <sstream>
 #include <utility>
 
 #include "common/base/telemetry/log.h"
+#include "common/formats/text.h"
+#include "common/ingest/streams.h"
 #include "common/inputs/cleaning/recent_messages.h"
 #include "common/inputs/sources/stable_hash.h"
 #include "common/security/private_file.h"
@@ -18,24 +21,55 @@ namespace {
 
 constexpr std::size_t kClaimsMax = 4096;  // for each input
 constexpr std::ptrdiff_t kRemovedInputsMax = 32;
+constexpr std::size_t kSensorTagsMax = 8;  // is_other_sensor() tries all their subsets
+constexpr Duration kTokenLeadMax = std::chrono::minutes(1);
+constexpr std::chrono::seconds kRecognisedWithin{5};
+
+// Returns what a cell adds to the hash of its series.
+std::uint64_t tag_share(const Field& field, const Rows& rows, const Cell& cell) {
+  if (field.type != FieldType::tag || cell.kind != Cell::Kind::text || cell.text_size == 0)
+    return 0;
+  // A plain sum of FNV hashes would be equal for many pairs of similar tags.
+  const std::uint64_t tag = stable_hash(rows.text(cell), stable_hash(field.name));
+  return tag * (std::rotr(tag, 32) | 1);
+}
 
 // Returns a hash of the stream and the tags of a row, whatever their order.
 std::uint64_t series_of_row(const StreamSchema& schema, const Rows& rows, std::size_t row) {
   std::uint64_t sum = stable_hash(schema.name);
-  for (std::size_t i = 0; i < rows.fields(); ++i) {
-    const Cell& cell = rows.cell(row, i);
-    if (schema.fields[i].type != FieldType::tag || cell.kind != Cell::Kind::text ||
-        cell.text_size == 0)
-      continue;
-    // A plain sum of FNV hashes would be equal for many pairs of similar tags.
-    const std::uint64_t tag = stable_hash(rows.text(cell), stable_hash(schema.fields[i].name));
-    sum += tag * (std::rotr(tag, 32) | 1);
-  }
+  for (std::size_t i = 0; i < rows.fields(); ++i)
+    sum += tag_share(schema.fields[i], rows, rows.cell(row, i));
   return sum;
 }
 
 std::uint64_t displacement_key(std::uint64_t series, std::uint32_t input) {
   return stable_hash("\ninput " + std::to_string(input), series);
+}
+
+// No name of a field has a line end, so these keys differ from those of fields.
+std::uint64_t stream_claim(std::string_view stream) {
+  return stable_hash("\nstream", stable_hash(stream));
+}
+std::uint64_t series_claim(std::uint64_t series) {
+  return stable_hash("\nseries", series);
+}
+std::uint64_t tag_claim(const StreamSchema& schema, const Field& tag) {
+  return stable_hash("\ntag", stable_hash(tag.name, stable_hash(schema.name)));
+}
+// `subject` is STREAM.FIELD, as a rule names it.
+std::uint64_t subject_claim(std::string_view subject) {
+  return stable_hash("\nsubject", stable_hash(subject));
+}
+std::uint64_t delivery_claim(std::uint32_t input) {
+  return stable_hash("\ndelivered " + std::to_string(input));
+}
+
+Error refusal_of_token(const StreamSchema& schema, const std::string& input) {
+  return {Errc::invalid_argument,
+          "this reading of " + excerpt(schema.name) + " could pass for one of the input " + input +
+              ", so a token may not write it; use another stream, or set join_sources = true in "
+              "that input",
+          kSensorOfInput};
 }
 
 }  // namespace
@@ -140,13 +174,24 @@ void SeriesOwners::recognise(std::vector<ConfiguredInput>& all, const std::strin
       if (input.may_mix && !has_delivered(input))
         claim(known_.back(), displacement_key(stable_hash(input.stream), input.number));
     }
+    for (Known& each : known_) each.guarded = !each.type.empty();
+    for (const ConfiguredInput& input : all) {
+      Known* const known = find(input.number);
+      if (known == nullptr || input.address.empty()) continue;
+      known->guarded = !input.joins_sources;
+      known->streams = input.input ? input.input->known_streams() : std::vector<std::string>();
+      known->names_streams = known->streams.empty() && input.stream == input.type;
+      if (known->streams.empty()) known->streams = {input.stream};
+    }
     forget_removed_inputs();
+    ready_ = true;
   }
+  became_ready_.notify_all();
   save();
 }
 
-void SeriesOwners::claim(Known& input, std::uint64_t key) {
-  if (input.claims >= kClaimsMax) return;
+void SeriesOwners::claim(Known& input, std::uint64_t key, std::size_t spare) {
+  if (input.claims >= kClaimsMax + spare) return;
   std::uint32_t& owner = owners_[key];
   if (Known* const former = find(owner)) --former->claims;
   owner = input.number;
@@ -180,6 +225,13 @@ std::optional<StreamSchema> SeriesOwners::separate(std::uint32_t number, const S
   const std::lock_guard lock(mutex_);
   Known* const input = find(number);
   if (input == nullptr) return std::nullopt;
+  std::optional<StreamSchema> wider = displace(*input, schema, rows);
+  guard_rows(*input, wider ? *wider : schema, rows);
+  return wider;
+}
+
+std::optional<StreamSchema> SeriesOwners::displace(Known& input, const StreamSchema& schema,
+                                                   Rows& rows) {
   std::vector<bool> displaced(rows.size());
   std::vector<bool> checked;  // the fields that the rows of `series` have had so far
   std::vector<std::uint64_t> keys;
@@ -198,7 +250,7 @@ std::optional<StreamSchema> SeriesOwners::separate(std::uint32_t number, const S
       keys.push_back(stable_hash(schema.fields[i].name, series));
     }
     displaced[row] = goes_on && keys.empty() ? bool(displaced[row - 1])
-                                             : is_displaced(*input, schema.name, series, keys);
+                                             : is_displaced(input, schema.name, series, keys);
     any = any || displaced[row];
   }
   if (!any) return std::nullopt;
@@ -211,11 +263,140 @@ std::optional<StreamSchema> SeriesOwners::separate(std::uint32_t number, const S
   for (std::size_t row = 0; row < rows.size(); ++row) {
     tagged.begin_row(rows.time(row));
     for (std::size_t i = 0; i < rows.fields(); ++i) tagged.add_cell(rows, rows.cell(row, i));
-    displaced[row] ? tagged.add_text(input->tag) : tagged.add_missing();
+    displaced[row] ? tagged.add_text(input.tag) : tagged.add_missing();
     if (!rows.source().empty()) tagged.reached(rows.source(), rows.reached(row));
   }
   rows = std::move(tagged);
   return wider;
+}
+
+SeriesOwners::Known* SeriesOwners::guard_of(std::uint64_t key) {
+  const auto found = owners_.find(key);
+  Known* const owner = found == owners_.end() ? nullptr : find(found->second);
+  return owner != nullptr && owner->guarded ? owner : nullptr;
+}
+
+void SeriesOwners::guard(Known& input, std::uint64_t key, std::size_t spare) {
+  if (guard_of(key) == nullptr) claim(input, key, spare);
+}
+
+void SeriesOwners::guard_rows(Known& input, const StreamSchema& schema, const Rows& rows) {
+  if (!input.guarded || rows.empty()) return;
+  guard(input, stream_claim(schema.name), kClaimsMax);
+  guard(input, delivery_claim(input.number));
+  for (const Field& field : schema.fields) {
+    guard(input, field.type == FieldType::tag ? tag_claim(schema, field)
+                                              : subject_claim(schema.name + "." + field.name));
+  }
+  std::uint64_t last = 0;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    const std::uint64_t series = series_of_row(schema, rows, row);
+    if (std::exchange(last, series) == series) continue;
+    guard(input, series_claim(series));
+    // displace() has claimed no field of a series with the tag `source`.
+    for (std::size_t i = 0; i < rows.fields(); ++i) {
+      if (schema.fields[i].type != FieldType::tag && rows.cell(row, i).kind != Cell::Kind::missing)
+        guard(input, stable_hash(schema.fields[i].name, series));
+    }
+  }
+}
+
+// Also knows the streams that have yet to get their first reading.
+SeriesOwners::Known* SeriesOwners::guard_of_stream(const std::string& stream) {
+  if (Known* const owner = guard_of(stream_claim(stream))) return owner;
+  const auto found = std::ranges::find_if(known_, [&](const Known& each) {
+    return each.guarded && std::ranges::count(each.streams, stream) > 0 &&
+           !(each.names_streams && owners_.contains(delivery_claim(each.number)));
+  });
+  return found == known_.end() ? nullptr : &*found;
+}
+
+// To a rule, the field b.c of the stream a has the same name as the field c of the stream a.b.
+const SeriesOwners::Known* SeriesOwners::guard_of_namesake(const StreamSchema& schema) {
+  if (guard_of(stream_claim(schema.name)) != nullptr) return nullptr;
+  if (const Known* const owner = guard_of(subject_claim(schema.name))) return owner;
+  for (const Field& field : schema.fields) {
+    const std::string subject = schema.name + "." + field.name;
+    for (const std::uint64_t key : {subject_claim(subject), stream_claim(subject)}) {
+      if (const Known* const owner = guard_of(key)) return owner;
+    }
+  }
+  return nullptr;
+}
+
+const SeriesOwners::Known* SeriesOwners::guard_of_field(const StreamSchema& schema,
+                                                        const Rows& rows, std::size_t row) {
+  const std::uint64_t series = series_of_row(schema, rows, row);
+  for (std::size_t i = 0; i < rows.fields(); ++i) {
+    if (rows.cell(row, i).kind == Cell::Kind::missing) continue;
+    if (const Known* const owner = guard_of(stable_hash(schema.fields[i].name, series)))
+      return owner;
+  }
+  return nullptr;
+}
+
+// Further tags make no other sensor, because selectors, formulas and GROUP BY ignore them.
+bool SeriesOwners::is_other_sensor(const TokenWrite& write, std::size_t row) {
+  // The value would wait in the rules for a sensor that the input has not heard yet.
+  if (write.rows.time(row) > write.now + kTokenLeadMax.count()) return false;
+  std::vector<std::uint64_t> subsets{stable_hash(write.schema.name)};
+  for (std::size_t i = 0; i < write.rows.fields(); ++i) {
+    const Field& field = write.schema.fields[i];
+    const std::uint64_t share = tag_share(field, write.rows, write.rows.cell(row, i));
+    if (share == 0) continue;
+    if (guard_of(subject_claim(write.schema.name + "." + field.name)) != nullptr) return false;
+    if (guard_of(tag_claim(write.schema, field)) == nullptr) continue;
+    if (subsets.size() >= 1U << kSensorTagsMax) return false;
+    for (std::size_t n = subsets.size(), at = 0; at < n; ++at)
+      subsets.push_back(subsets[at] + share);
+  }
+  return std::ranges::none_of(
+      subsets, [&](std::uint64_t series) { return guard_of(series_claim(series)) != nullptr; });
+}
+
+// Saves at once, because the log cannot tell whether a token's readings came before the input.
+void SeriesOwners::note_newcomer(const std::string& stream, std::uint64_t key) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (Known* const input = guard_of_stream(stream)) claim(*input, key, kClaimsMax);
+  }
+  save();
+}
+
+Result<void> SeriesOwners::admit(const TokenWrite& write,
+                                 const std::function<Result<bool>()>& has_written) {
+  const StreamSchema& schema = write.schema;
+  if (!write.rows.complete() || write.rows.fields() != schema.fields.size())
+    return {};  // the log refuses them
+  std::unique_lock lock(mutex_);
+  if (!became_ready_.wait_for(lock, kRecognisedWithin, [this] { return ready_; }))
+    return Error{Errc::backpressure, "the inputs have not started yet; try again", "busy"};
+  if (const Known* const owner = guard_of_namesake(schema))
+    return refusal_of_token(schema, owner->id);
+  if (guard_of_stream(schema.name) == nullptr) return {};
+
+  // A token that had the stream before the input guarded it may go on, except in the input's
+  // fields.
+  const std::uint64_t newcomer = stable_hash("\ntoken " + write.token, stable_hash(schema.name));
+  bool was_first = false;
+  if (!owners_.contains(newcomer)) {
+    lock.unlock();
+    DUNLIN_ASSIGN(was_first, has_written());
+    if (!was_first) note_newcomer(schema.name, newcomer);
+    lock.lock();
+    was_first = was_first && !owners_.contains(newcomer);  // another request may have just begun
+  }
+  const Known* const input = guard_of_stream(schema.name);
+  if (input == nullptr) return {};
+  const bool knows_sensors =
+      guard_of(stream_claim(schema.name)) != nullptr && input->claims < kClaimsMax;
+  for (std::size_t row = 0; row < write.rows.size(); ++row) {
+    if (const Known* const owner = guard_of_field(schema, write.rows, row))
+      return refusal_of_token(schema, owner->id);
+    if (!was_first && !(knows_sensors && is_other_sensor(write, row)))
+      return refusal_of_token(schema, input->id);
+  }
+  return {};
 }
 
 }  // namespace dunlin::inputs

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <mutex>
@@ -13,8 +14,9 @@
 namespace dunlin::inputs {
 
 // Keeps the inputs of a node out of each other's series. A field of a series belongs to the first
-// input that stores it. The readings of any other input then get the tag `source`. The file
-// `series_owners` remembers the inputs and their fields. Thread-safe.
+// input that stores it. The readings of any other input then get the tag `source`. Access
+// tokens own nothing, and admit() keeps them from the sensors of inputs. The file `series_owners`
+// remembers the inputs and their fields. Thread-safe.
 class SeriesOwners {
  public:
   // Sets the `number` of each input, which stays when its address, id or place in the file changes.
@@ -27,6 +29,18 @@ class SeriesOwners {
   std::optional<StreamSchema> separate(std::uint32_t number, const StreamSchema& schema,
                                        Rows& rows);
 
+  struct TokenWrite {
+    const std::string& token;  // its name
+    const StreamSchema& schema;
+    const Rows& rows;
+    UtcMicros now;
+  };
+  // Returns `invalid_argument` with the reason kSensorOfInput if a rule could take one of the rows
+  // for that of an input's sensor (docs/reference/configuration.md, "Tokens and inputs").
+  // `has_written` tells whether the log has this stream from the token; its errors are passed on.
+  // Waits for the first recognise(), and returns `backpressure` if that takes long.
+  Result<void> admit(const TokenWrite& write, const std::function<Result<bool>()>& has_written);
+
   // Writes the file if it has changed. Logs a failure, and tries again at the next change.
   void save();
 
@@ -37,6 +51,9 @@ class SeriesOwners {
     std::uint64_t address = 0, contents = 0;  // hashes
     std::string type = {};                    // empty unless the input is configured now
     std::size_t claims = 0;                   // its entries in `owners_`
+    bool guarded = false;                     // it is configured now, without `join_sources`
+    std::vector<std::string> streams = {};    // those that its settings name
+    bool names_streams = false;               // `streams` is only a guess until its first reading
   };
 
   void open(const std::string& data_dir);
@@ -44,16 +61,27 @@ class SeriesOwners {
   void match(std::vector<ConfiguredInput>& all);
   void add(ConfiguredInput& input);
   void forget_removed_inputs();
-  void claim(Known& input, std::uint64_t key);
+  void claim(Known& input, std::uint64_t key, std::size_t spare = 0);
+  Known* guard_of(std::uint64_t key);  // returns the key's owner, if that is guarded
+  void guard(Known& input, std::uint64_t key, std::size_t spare = 0);
+  void guard_rows(Known& input, const StreamSchema& schema, const Rows& rows);
+  std::optional<StreamSchema> displace(Known& input, const StreamSchema& schema, Rows& rows);
+  Known* guard_of_stream(const std::string& stream);
+  const Known* guard_of_namesake(const StreamSchema& schema);
+  const Known* guard_of_field(const StreamSchema& schema, const Rows& rows, std::size_t row);
+  void note_newcomer(const std::string& stream, std::uint64_t key);
+  bool is_other_sensor(const TokenWrite& write, std::size_t row);
   // Returns whether the input must stay out of a series. Otherwise it gets the fields `keys`.
   bool is_displaced(Known& input, const std::string& stream, std::uint64_t series,
                     const std::vector<std::uint64_t>& keys);
 
   std::mutex mutex_;
+  std::condition_variable became_ready_;
+  bool ready_ = false;  // recognise() has run
   std::string path_;
   std::vector<Known> known_;  // the oldest comes first
   // The numbers of inputs, by a hash of series and field. A hash of series and input says that this
-  // input has left the series.
+  // input has left the series. Further hashes tell admit() the streams, names and series of inputs.
   std::unordered_map<std::uint64_t, std::uint32_t> owners_;
   bool changed_ = false;
 };

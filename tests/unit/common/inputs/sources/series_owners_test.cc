@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/core/log/tags.h"
+#include "common/ingest/streams.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::inputs {
@@ -38,6 +39,24 @@ class SeriesOwnersTest : public ::testing::Test {
     return tags_text(tags_of(tagged.value_or(schema).fields, rows, 0));
   }
 
+  // Returns whether a token may write one reading.
+  bool admits(const std::string& stream, const Tags& tags, const char* field = "power",
+              UtcMicros time = 1) {
+    StreamSchema schema{stream, {{field, FieldType::float64}}};
+    Rows rows(tags.size() + 1);
+    rows.begin_row(time);
+    rows.add_real(1);
+    for (const auto& [key, value] : tags) {
+      schema.fields.push_back({key, FieldType::tag});
+      rows.add_text(value);
+    }
+    const Result<void> result =
+        owners_->admit({"script", schema, rows, 1}, [&] { return Result<bool>(has_written_); });
+    EXPECT_TRUE(result.ok() || result.error().reason == kSensorOfInput);
+    return result.ok();
+  }
+
+  bool has_written_ = false;
   test::TempDir dir_;
   std::unique_ptr<SeriesOwners> owners_;
   std::vector<ConfiguredInput> inputs_;
@@ -99,6 +118,61 @@ TEST_F(SeriesOwnersTest, AReplacementContinuesANamedStream) {
   EXPECT_EQ(store(0), "");
   start(poller("b", "id = 'new'\nstream = 'meter'"));
   EXPECT_EQ(store(0), "");
+}
+
+TEST_F(SeriesOwnersTest, ATokenCannotTakeAStreamBeforeItsFirstReading) {
+  start(poller("a", "stream = 'meter'") +
+        "[[input]]\ntype = 'mqtt'\nurl = 'mqtt://a'\ntopics = ['hall/{id}', 'any/+']\n");
+  EXPECT_FALSE(admits("meter", {}));
+  EXPECT_FALSE(admits("hall", {{"id", "door"}}));
+  EXPECT_TRUE(admits("mqtt", {}));
+  EXPECT_TRUE(admits("any/a", {}));
+}
+
+TEST_F(SeriesOwnersTest, ATokenWritesOnlyOtherSensors) {
+  const std::string toml = poller("a", "stream = 'meter'");
+  start(toml);
+  store(0, "power", "house");
+  for (int run = 0; run < 2; ++run) {
+    EXPECT_TRUE(admits("meter", {{"sensor", "shed"}}));
+    has_written_ = true;
+    EXPECT_FALSE(admits("meter", {{"sensor", "house"}}));
+    EXPECT_FALSE(admits("meter", {{"sensor", "house"}}, "other"));
+    EXPECT_FALSE(admits("meter", {{"_db", "home"}, {"sensor", "house"}}));
+    EXPECT_FALSE(admits("meter", {{"sensor", "shed"}, {"power", "x"}}, "other"));
+    EXPECT_FALSE(admits("meter", {{"sensor", "shed"}}, "power", kUtcDay));
+    start(toml);
+  }
+  store(0);  // a sensor without tags is the whole stream
+  EXPECT_FALSE(admits("meter", {{"sensor", "shed"}}));
+}
+
+TEST_F(SeriesOwnersTest, ATokenThatWasFirstLosesOnlyTheFieldsOfInputs) {
+  has_written_ = true;
+  start(poller("a", "id = 'house'") + poller("b", "id = 'garage'"));
+  EXPECT_TRUE(admits("http_poller", {{"source", "house"}}));
+  EXPECT_EQ(store(0), "source=house");
+  EXPECT_FALSE(admits("http_poller", {{"source", "house"}}));
+  EXPECT_TRUE(admits("http_poller", {{"source", "house"}}, "flow"));
+  EXPECT_TRUE(admits("http_poller", {{"_db", "home"}, {"source", "house"}}));
+}
+
+TEST_F(SeriesOwnersTest, ATokenCannotSpellTheFieldOfAnInputWithOtherDots) {
+  start(poller("a", "stream = 'home.meter'"));
+  store(0, "l1.power");
+  EXPECT_FALSE(admits("home", {}, "meter.l1.power"));
+  EXPECT_FALSE(admits("home", {}, "meter"));
+  EXPECT_FALSE(admits("home.meter.l1", {}, "power"));
+  EXPECT_TRUE(admits("home", {}, "power"));
+}
+
+TEST_F(SeriesOwnersTest, TheOwnerOpensAStreamToTokens) {
+  start(poller("a", "stream = 'meter'"));
+  store(0);
+  start(poller("a", "stream = 'meter'\njoin_sources = true"));
+  EXPECT_TRUE(admits("meter", {}));
+  start("");
+  EXPECT_TRUE(admits("meter", {}));
 }
 
 }  // namespace
