@@ -1,6 +1,7 @@
 #include "gateway/remote_server.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "common/base/config/tree.h"
 #include "common/base/net/host_port.h"
@@ -13,6 +14,8 @@
 namespace dunlin::gateway {
 
 namespace {
+
+constexpr std::string_view kRetryAfterPayload = R"({"retry_after_ms":)";
 
 // Splits "http://a,http://b" into its URLs. Other commas belong to a URL.
 std::vector<std::string> split_urls(const std::vector<std::string>& texts,
@@ -178,7 +181,20 @@ Result<RemoteServer::Answer> RemoteServer::post(const Post& post, const std::sto
     ++*static_cast<int*>(counter);
     return CURL_PREREQFUNC_OK;
   };
+  // The end of the request resets the handle, so read the header as soon as libcurl has parsed it.
+  struct Asked {
+    CURL* curl = nullptr;
+    curl_off_t seconds = 0;
+  } asked;
+  const curl_write_callback note = [](char*, std::size_t, std::size_t size, void* to) {
+    Asked& out = *static_cast<Asked*>(to);
+    curl_easy_getinfo(out.curl, CURLINFO_RETRY_AFTER, &out.seconds);
+    return size;
+  };
   const Result<long> status = request(stop, [&](CURL* curl) {
+    asked.curl = curl;
+    curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, note);
+    curl_easy_setopt(curl, CURLOPT_HEADERDATA, &asked);
     curl_easy_setopt(curl, CURLOPT_PREREQFUNCTION, count);
     curl_easy_setopt(curl, CURLOPT_PREREQDATA, &sendings);
     curl_easy_setopt(curl, CURLOPT_URL, address.c_str());
@@ -190,7 +206,9 @@ Result<RemoteServer::Answer> RemoteServer::post(const Post& post, const std::sto
   });
   if (received.too_large) return {Errc::too_large, "the server's answer is too long"};
   if (!status.ok()) return status.error();
-  return Answer{*status, std::move(received.body), sendings > 1};
+  const std::chrono::seconds pause(
+      std::clamp<curl_off_t>(asked.seconds, 0, kRetryAfterMax / std::chrono::seconds(1)));
+  return Answer{*status, std::move(received.body), sendings > 1, pause};
 }
 
 std::string RemoteServer::excerpt(const std::string& words) const {
@@ -217,9 +235,28 @@ std::string RemoteServer::excerpt(const std::string& words) const {
 Error refusal_of(const std::string& system, const RemoteServer::Answer& answer) {
   const std::string first_line = answer.body.substr(0, answer.body.find('\n')).substr(0, 400);
   const bool login = answer.status == 401 || answer.status == 403;
-  return {Errc::io, system + " answered " + std::to_string(answer.status) + ": " +
-                        query::printable(first_line) +
-                        (login ? "; check username, password_file and the user's rights" : "")};
+  return with_retry_pause(
+      {Errc::io, system + " answered " + std::to_string(answer.status) + ": " +
+                     query::printable(first_line) +
+                     (login ? "; check username, password_file and the user's rights" : "")},
+      answer.retry_after);
+}
+
+Error with_retry_pause(Error error, Duration pause) {
+  if (pause > Duration())
+    error.payload = std::string(kRetryAfterPayload) +
+                    std::to_string(std::chrono::ceil<std::chrono::milliseconds>(pause).count()) +
+                    "}";
+  return error;
+}
+
+Duration retry_pause_of(const Error& error) {
+  std::int64_t milliseconds = 0;
+  const std::string& text = error.payload;
+  if (text.starts_with(kRetryAfterPayload))
+    std::from_chars(text.data() + kRetryAfterPayload.size(), text.data() + text.size(),
+                    milliseconds);
+  return std::chrono::milliseconds(milliseconds);
 }
 
 }  // namespace dunlin::gateway

@@ -14,6 +14,9 @@ namespace dunlin::gateway {
 // Reads the first line of the file that `key` names. Returns "" if the key is absent.
 std::string secret_in(config::Table& table, const char* key);
 
+// No server may put off the next request for longer. Its clock or its unit may be wrong.
+inline constexpr Duration kRetryAfterMax = std::chrono::hours(1);
+
 // Secrets that come from a person, in place of password_file and token_file.
 struct GivenSecrets {
   std::string password = {}, token = {};
@@ -41,6 +44,7 @@ class RemoteServer {
     long status = 0;
     std::string body;
     bool resent = false;  // a kept connection broke, so the server may have got the request twice
+    Duration retry_after{};  // of the header Retry-After, at most kRetryAfterMax; or 0
   };
   // Sends one HTTP request. Any status is an answer. After `not_connected` the server has received
   // nothing. After `timeout`, `closed` (by `stop`) and `io` it may have acted on the request.
@@ -83,5 +87,10 @@ class RemoteServer {
 
 // Returns the error for an answer with a bad status. It quotes the beginning of the answer.
 Error refusal_of(const std::string& system, const RemoteServer::Answer& answer);
+
+// Returns the error with a payload that asks for a pause before the next request, unless it is 0.
+Error with_retry_pause(Error error, Duration pause);
+// Returns that pause, or 0. The errors of refusal_of() have the one of their answer.
+Duration retry_pause_of(const Error& error);
 
 }  // namespace dunlin::gateway

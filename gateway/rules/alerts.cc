@@ -174,6 +174,7 @@ void Alerts::run(const std::stop_token& stop) {
   }
   lock.unlock();
   const std::lock_guard work(work_mutex_);
+  for (auto& [name, notifier] : notifiers_) notifier.interrupt();  // each may need a second
   for (auto& [name, notifier] : notifiers_) notifier.stop();
   manager_.save(true);
   if (const Result<void> recorded = record(steady_now()); !recorded.ok())
@@ -275,7 +276,7 @@ Result<void> Alerts::reread_notified(Instant now) {
   for (const auto& [key, alert] : fresh) {
     const auto known = notified_.find(key);
     if (notifiers_.contains(key.channel) && (known == notified_.end() || known->second != alert))
-      notifiers_.at(key.channel).hear_of_other(now);
+      notifiers_.at(key.channel).hear_of_other(key, alert, now);
   }
   notified_ = std::move(fresh);
   return {};
@@ -495,9 +496,11 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
         key.series = series;
         const auto found = notified_.find(key);
         const rules::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
-        const auto alert =
-            due_alert({rule, node, each, series}, alert_state, notified, notifier.channel().repeat);
+        const Watched watched{rule, node, each, series};
+        auto alert = due_alert(watched, alert_state, notified, notifier.channel().repeat);
         if (!alert) continue;
+        if (notifier.gathers(key, *alert) && !silence_of(watched, manager_.nodes().now.utc))
+          alert = skip_to_present(*alert, alert_state);
         if (rule.has_default_channels() &&
             !suits_default({rule, node, each, series}, channel, *alert, notified))
           continue;

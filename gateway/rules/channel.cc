@@ -39,10 +39,16 @@ Audience audience_in(config::Table& table) {
 
 Result<void> Channel::send(const Message& message, const std::stop_token& stop,
                            std::string* reply) {
-  const std::lock_guard lock(turn_);
+  std::unique_lock lock(turn_);
+  if (!free_.wait(lock, stop, [this] { return !busy_; })) return {Errc::closed, "stopped"};
+  busy_ = true;
+  lock.unlock();
   reply_.clear();
   Result<void> delivered = deliver(message, stop);
   if (reply != nullptr) *reply = reply_;
+  lock.lock();
+  busy_ = false;
+  free_.notify_all();
   return delivered;
 }
 
@@ -61,6 +67,14 @@ ConfiguredChannel read_channel(config::Table& table, const GivenSecrets& secrets
   // Alertmanager ends an alert that it has not heard of for five minutes.
   made.resend = interval_in(table, "resend", std::chrono::minutes(type == "alertmanager" ? 1 : 0));
   made.format = MessageFormat(table, type);
+  // A program may switch something, or end an alert by its episode. So it needs each change.
+  const bool is_for_people = type == "webhook" ? made.format.has_body_for_people()
+                                               : type != "mqtt" && type != "alertmanager";
+  const bool gathers = is_for_people && made.resend == Duration();
+  made.gather = interval_in(table, "gather", std::chrono::hours(gathers ? 2 : 0));
+  if (made.gather > std::chrono::days(1)) table.add_error("gather", "should be at most 24h");
+  if (made.gather > Duration() && made.resend > Duration())
+    table.add_error("gather", "cannot be used with `resend`");
   made.audience = audience_in(table);
   const bool has_user =
       (!secrets.password.empty() || !secrets.token.empty()) && !table.text("username").empty();

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <condition_variable>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -12,6 +13,14 @@
 #include "gateway/rules/message.h"
 
 namespace dunlin::gateway {
+
+// The reasons of the errors of Channel::send(). Without one, the destination is out of reach.
+// The destination wants fewer messages. retry_pause_of() may tell for how long.
+inline constexpr char kChannelLimits[] = "channel_limits";
+// The destination refuses this message, but may take others.
+inline constexpr char kChannelRefuses[] = "channel_refuses";
+// Only some of the recipients have got the message. Do not send it again.
+inline constexpr char kChannelReachesSome[] = "channel_reaches_some";
 
 // Delivers messages to one destination. Thread-safe; deliveries take turns.
 class Channel {
@@ -29,7 +38,9 @@ class Channel {
  private:
   virtual Result<void> deliver(const Message& message, const std::stop_token& stop) = 0;
 
-  std::mutex turn_;
+  std::mutex turn_;  // guards `busy_`
+  std::condition_variable_any free_;
+  bool busy_ = false;
 };
 
 struct ConfiguredChannel {
@@ -40,6 +51,7 @@ struct ConfiguredChannel {
   MessageFormat format = {};
   Audience audience = {};
   std::string type = {};
+  Duration gather{};  // the key of this name; 0 turns it off
 };
 using Channels = std::map<std::string, ConfiguredChannel>;  // by name
 

@@ -17,8 +17,9 @@ namespace {
 constexpr std::size_t kChannelSettingsBytesMax = 8 << 10;
 // A client may name no file, and may choose neither the headers nor the body of a request.
 constexpr std::string_view kKeysOfClients[] = {
-    "type",  "url",      "plain",   "username",   "password", "token",  "from",     "to",
-    "topic", "protocol", "timeout", "group_wait", "repeat",   "resend", "timezone", "console_url"};
+    "type",   "url",    "plain",    "username",    "password", "token",
+    "from",   "to",     "topic",    "protocol",    "timeout",  "group_wait",
+    "repeat", "resend", "timezone", "console_url", "gather"};
 
 std::string setting_in(const nlohmann::json& keys, const char* key) {
   return keys.contains(key) && keys.at(key).is_string() ? keys.at(key).get<std::string>() : "";

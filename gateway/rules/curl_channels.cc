@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <ctime>
 
+#include "common/base/text/json.h"
 #include "gateway/curl_list.h"
 #include "gateway/remote_server.h"
 #include "gateway/rules/channel.h"
@@ -11,6 +12,20 @@
 namespace dunlin::gateway {
 
 namespace {
+
+// Discord has the pause in its body, too. Its header has been in milliseconds, so the shorter
+// counts.
+Duration pause_asked_in(const RemoteServer::Answer& answer) {
+  constexpr std::size_t kBodyBytesMax = 4096;
+  if (answer.status != 429 || answer.body.size() > kBodyBytesMax) return answer.retry_after;
+  const nlohmann::json body = parse_json(answer.body);
+  const auto found = body.find("retry_after");
+  if (found == body.end() || !found->is_number() || found->get<double>() <= 0)
+    return answer.retry_after;
+  const std::chrono::duration<double> asked(found->get<double>());
+  const Duration longest = answer.retry_after > Duration() ? answer.retry_after : kRetryAfterMax;
+  return asked < longest ? std::chrono::ceil<Duration>(asked) : longest;
+}
 
 class WebhookChannel final : public Channel {
  public:
@@ -22,7 +37,12 @@ class WebhookChannel final : public Channel {
     DUNLIN_ASSIGN(const RemoteServer::Answer answer, destination_.post(post, stop));
     if (answer.status / 100 == 2) return {};
     reply_ = destination_.excerpt(answer.body);
-    return {Errc::io, "the server answered " + std::to_string(answer.status)};
+    const Duration pause = pause_asked_in(answer);
+    const char* const reason = answer.status == 429 || pause > Duration()    ? kChannelLimits
+                               : answer.status == 408 || answer.status > 500 ? ""
+                                                                             : kChannelRefuses;
+    return with_retry_pause(
+        {Errc::io, "the server answered " + std::to_string(answer.status), reason}, pause);
   }
 
  private:
@@ -57,6 +77,7 @@ class MailChannel final : public Channel {
  public:
   MailChannel(config::Table& table, Duration timeout, const GivenSecrets& secrets)
       : destination_(table, "smtp", timeout, secrets),
+        timeout_(timeout),
         from_(table.required_text("from")),
         to_(table.text_or_texts("to")) {
     if (!from_.empty() && !is_mail_address(from_))
@@ -66,14 +87,42 @@ class MailChannel final : public Channel {
   }
 
   Result<void> deliver(const Message& message, const std::stop_token& stop) override {
+    std::string code;
+    Result<void> sent = submit(message, false, code, stop);
+    if (sent.ok()) return sent;
+    // One dead mailbox must not keep an alarm from the others.
+    if (to_.size() > 1 && code.starts_with("55")) {
+      const std::string first_reply = reply_, first_code = code;
+      sent = submit(message, true, code, stop);
+      if (sent.ok()) {
+        reply_ = first_reply;
+        return Error{Errc::io, "the server refused a recipient with " + first_code,
+                     kChannelReachesSome};
+      }
+    }
+    // SMTP has no code of its own for a limit. Servers use those of any passing failure.
+    const char* const reason = code.starts_with('4')   ? kChannelLimits
+                               : code.starts_with('5') ? kChannelRefuses
+                                                       : "";
+    return Error{sent.error().code, sent.error().context, reason};
+  }
+
+ private:
+  // With `to_some`, one recipient is enough. `code` gets the server's last refusal, such as "550".
+  Result<void> submit(const Message& message, bool to_some, std::string& code,
+                      const std::stop_token& stop) {
     const CurlList recipients = curl_list_of(to_), headers = curl_list_of(headers_of(message));
     const std::string body =
         message.text + "\r\n" + (message.link.empty() ? "" : "\r\n" + message.link + "\r\n");
-    std::string refusal;
+    struct Refusal {
+      std::string code, words;
+    } refusal;
     const curl_write_callback hear = [](char* line, std::size_t, std::size_t size, void* to) {
-      std::string& heard = *static_cast<std::string*>(to);
-      if (size > 4 && (line[0] == '4' || line[0] == '5') && heard.size() < 4096)
-        heard.append(line + 4, size - 4);
+      Refusal& heard = *static_cast<Refusal*>(to);
+      if (size <= 4 || (line[0] != '4' && line[0] != '5')) return size;
+      if (std::all_of(line, line + 3, [](char c) { return c >= '0' && c <= '9'; }))
+        heard.code.assign(line, 3);
+      if (heard.words.size() < 4096) heard.words.append(line + 4, size - 4);
       return size;
     };
     std::unique_ptr<curl_mime, decltype(&curl_mime_free)> mime(nullptr, curl_mime_free);
@@ -89,6 +138,11 @@ class MailChannel final : public Channel {
       curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
       curl_easy_setopt(curl, CURLOPT_MAIL_FROM, from_.c_str());
       curl_easy_setopt(curl, CURLOPT_MAIL_RCPT, recipients.get());
+      curl_easy_setopt(curl, CURLOPT_MAIL_RCPT_ALLLOWFAILS, to_some ? 1L : 0L);
+      // The time limit of the request does not cover the answer to QUIT.
+      curl_easy_setopt(
+          curl, CURLOPT_SERVER_RESPONSE_TIMEOUT,
+          static_cast<long>(std::chrono::ceil<std::chrono::seconds>(timeout_).count()));
       // Close the connection right after the mail. Closing it later would wait for the server, and
       // so delay the gateway's shutdown.
       curl_easy_setopt(curl, CURLOPT_FORBID_REUSE, 1L);
@@ -97,11 +151,11 @@ class MailChannel final : public Channel {
     };
     const Result<long> status = destination_.request(stop, prepare);
     if (status.ok()) return {};
-    reply_ = destination_.excerpt(refusal);
+    code = refusal.code;
+    reply_ = destination_.excerpt(refusal.words);
     return status.error();
   }
 
- private:
   std::vector<std::string> headers_of(const Message& message) const {
     std::string to;
     for (const std::string& address : to_) to += (to.empty() ? "" : ",\r\n ") + address;
@@ -118,6 +172,7 @@ class MailChannel final : public Channel {
   }
 
   RemoteServer destination_;
+  const Duration timeout_;
   const std::string from_;
   const std::vector<std::string> to_;
 };

@@ -163,6 +163,15 @@ nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_
   return facts;
 }
 
+// Says in a gathered message how often its series have changed.
+void add_changes(nlohmann::json& facts, std::int64_t changes) {
+  if (changes == 0) return;
+  facts["changes"] = changes;
+  facts["text"] = facts.value("text", "") + " Flapping: " + std::to_string(changes) +
+                  (changes == 1 ? " change" : " changes") +
+                  " since the last message. Further changes are gathered.";
+}
+
 // Adds the facts that only templates have.
 nlohmann::json for_templates(nlohmann::json facts) {
   if (!facts.contains("alerts")) facts["alerts"] = nlohmann::json::array({facts});
@@ -188,7 +197,8 @@ std::optional<TextTemplate> template_in(config::Table& table, const std::string&
                                                "title",      "unnotified_episodes",
                                                "value",      "reading",
                                                "local_time", "link",
-                                               "summary",    "retired"};
+                                               "summary",    "retired",
+                                               "changes"};
   Result<TextTemplate> parsed = TextTemplate::parse(text, kNames);
   if (parsed.ok()) return *std::move(parsed);
   table.add_error(key, parsed.error().context);
@@ -374,14 +384,19 @@ Message MessageFormat::compose(std::span<const Message> alerts) const {
   using nlohmann::json;
   constexpr auto kLine = TextTemplate::Escape::line;
   json all = json::array();
+  std::int64_t changes = 0;
   for (const Message& each : alerts) {
     json facts = parse_json(each.json);
+    if (each.changes > 0) facts["changes"] = each.changes;
+    changes += each.changes;
     if (text_) facts["text"] = text_->render(for_templates(facts), kLine);
     all.push_back(std::move(facts));
   }
   const bool single = all.size() == 1;
   json facts = single ? all[0] : facts_of_group(all, false, text_.has_value());
   json shown = for_templates(single ? all[0] : facts_of_group(all, true, text_.has_value()));
+  add_changes(facts, changes);
+  add_changes(shown, changes);
   if (title_) facts["title"] = shown["title"] = title_->render(shown, kLine);
   Message message{facts.value("id", ""), facts.value("text", ""), json_line(facts),
                   facts.value("title", "")};

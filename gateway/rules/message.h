@@ -25,6 +25,8 @@ struct Message {
   // MessageFormat sets these members for a webhook.
   std::string body = {};
   std::vector<std::string> headers = {};  // such as "Content-Type: application/json"
+  // If the series flaps, how often it has changed since the channel's last message; else 0.
+  std::int64_t changes = 0;
 };
 
 struct Subject {
@@ -58,6 +60,10 @@ class MessageFormat {
 
   // `alerts` come from message_of(), and have one rule and one state. There is at least one.
   Message compose(std::span<const Message> alerts) const;
+  // Returns whether a body passes on `text`, and leaves no way to tell episodes apart.
+  bool has_body_for_people() const {
+    return body_ && body_->inserts("text") && !body_->inserts("episode");
+  }
 
  private:
   void use_templates_of(const std::string& type, config::Table& table);

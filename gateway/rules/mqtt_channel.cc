@@ -42,10 +42,12 @@ class MqttChannel final : public Channel, private TransportEvents {
                                         timeout_, stop));
     lock.lock();
     if (changed_.wait_until(lock, stop, deadline, [this] { return awaited_.empty(); })) return {};
-    return {Errc::timeout,
-            "the message did not come back from the broker; let the gateway write "
-            "and read the topic " +
-                topic_};
+    if (away_) return *away_;
+    return Error{Errc::timeout,
+                 "the message did not come back from the broker; let the gateway write "
+                 "and read the topic " +
+                     topic_,
+                 kChannelRefuses};
   }
 
  private:

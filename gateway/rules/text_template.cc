@@ -71,6 +71,13 @@ std::string escaped_as(TextTemplate::Escape escape, const std::string& text) {
 
 }  // namespace
 
+bool TextTemplate::inserts(std::string_view name) const {
+  return std::ranges::any_of(parts_, [&](const Part& part) {
+    return (part.kind == Part::Kind::value || part.kind == Part::Kind::chat_value) &&
+           part.text == name;
+  });
+}
+
 Result<TextTemplate> TextTemplate::parse(std::string_view text,
                                          const std::vector<std::string>& names) {
   using Kind = Part::Kind;

@@ -21,6 +21,8 @@ class TextTemplate {
 
   // `facts` is an object. Inside a section of an array, the members of each item hide it.
   std::string render(const nlohmann::json& facts, Escape escape) const;
+  // Returns whether a placeholder inserts the fact of this name.
+  bool inserts(std::string_view name) const;
 
  private:
   struct Part {
