@@ -5,6 +5,7 @@
 #include "gateway/rules/notifier.h"
 #include "gateway/rules/problem_alerts.h"
 #include "gateway/rules/rule_manager.h"
+#include "gateway/rules/rule_metrics.h"
 #include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
@@ -29,6 +30,9 @@ class Alerts {
   // Returns one row for each number with which a rule compares a field of the requested series. Any
   // thread may call it.
   Result<SqlResult> list_limits(const http::Request& request, const series::DeviceScope& scope);
+  // Adds the firing rules. While they are being evaluated, it repeats the last answer instead of
+  // waiting. Any thread may call it.
+  void add_metrics(telemetry::MetricsPage& page);
   // Replaces the channels. A changed one takes over the messages that wait. Any thread may call it.
   void set_channels(const Channels& channels);
   // Takes the problems of the status; see ProblemAlerts::observe(). Any thread may call it.
@@ -99,6 +103,8 @@ class Alerts {
   SharedTables& tables_;
   const LogDatabaseOptions& options_;
   const std::string self_;
+
+  RuleMetrics metrics_;
 
   std::mutex work_mutex_;  // guards the members up to `mutex_`
   RuleManager manager_;

@@ -3,6 +3,8 @@
 #include <map>
 #include <utility>
 
+#include "gateway/rules/alerts.h"
+
 namespace dunlin::gateway {
 
 void RuleMetrics::set(std::vector<Firing> rows, std::size_t rows_max) {
@@ -32,6 +34,30 @@ void RuleMetrics::add_to(telemetry::MetricsPage& page) const {
   }
   page.gauge("dunlin_rules_unlisted", "Pairs of a firing rule and a device without series.")
       .add(unlisted_);
+}
+
+void Alerts::add_metrics(telemetry::MetricsPage& page) {
+  if (const std::unique_lock lock(work_mutex_, std::try_to_lock); lock) {
+    std::vector<RuleMetrics::Firing> rows;
+    for (const auto& [name, rule] : manager_.rules()) {
+      for (const auto& [node, each] : rule.instances) {
+        RuleMetrics::Firing row;
+        for (const auto& [series, state] : each.series) {
+          if (state.state != rules::State::firing) continue;
+          const Watched one{rule, node, each, series};
+          ++row.series;
+          row.silenced += silence_of(one, manager_.nodes().now.utc) != nullptr ? 1U : 0U;
+          row.acknowledged += acknowledgement_of(one, state.episode) != nullptr ? 1U : 0U;
+        }
+        if (row.series == 0) continue;
+        row.rule = name;
+        if (node != kNoDevice) row.node = node.to_string();
+        rows.push_back(std::move(row));
+      }
+    }
+    metrics_.set(std::move(rows));
+  }
+  metrics_.add_to(page);
 }
 
 }  // namespace dunlin::gateway

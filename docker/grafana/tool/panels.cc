@@ -67,6 +67,8 @@ Series series_of(Table& table, bool of_gateway) {
          : table.add_error("combine",
                            "unknown step \"" + text + "\": begin with sum, max, min or median");
   }
+  if (table.has("by_label"))
+    series.by_label = one_of<Step::Op>(table, "by_label", {"sum", "max", "min", "median"});
   series.named = table.boolean("named", false);
   series.top = static_cast<std::size_t>(table.integer("top", 0, 0, 100));
   series.none = number(table, "none");

@@ -53,6 +53,8 @@ struct Series {
   std::optional<double> none = {};  // value to show if the query returns no data
   std::string name = {};            // legend; "{label}" stands for that label's value
   std::string influxql = {};        // a query for a gateway, which has the history of readings
+  // Combines the values of the nodes into one for each of their labels.
+  std::optional<Step::Op> by_label = {};
 };
 
 struct Panel {

@@ -111,6 +111,10 @@ std::string promql(const Series& series) {
   for (const Step& step : series.combine) query = combined(step, query);
   if (series.form == Form::quantile)
     query = "histogram_quantile(" + number(series.quantile) + ", " + query + ")";
+  if (series.by_label) {
+    query += " * on (node) group_right () max by (node, label) (dunlin_node_label)";
+    query = combined({*series.by_label, {"label"}}, query);
+  }
   // Gateways may report different names for the same node; topk(1) picks one.
   if (series.named)
     query +=

@@ -20,7 +20,7 @@ class Peer(Member):
         if self.listen:
             environment["DUNLIN_GROUP__LISTEN"] = self.listen
         if self.role == "gateway":
-            environment["DUNLIN_HTTP__LISTEN"] = "127.0.0.1:0"
+            environment.setdefault("DUNLIN_HTTP__LISTEN", "127.0.0.1:0")
             environment.setdefault("DUNLIN_BACKUP__FOLDER", "")
         self.rig.start(self.name, *self.prefix, self.rig.programs / f"dunlin-{self.role}", "peer", self.name,
                        "--key", key, "--name", self.name, *options, **environment)

@@ -85,6 +85,9 @@ TEST_F(Dashboards, EveryQueryGivesValues) {
       test::Prometheus::start({ports_, files("docker/prometheus/rules", ".yml")});
   ASSERT_TRUE(prometheus.ok()) << prometheus.error().message();
   test::Member& gone = *fleet_->agents()[2];
+  const test::Member& gateway = *fleet_->gateways()[0];
+  gateway.dunlin({"label", "add", "gone", "bakery"});
+  gateway.dunlin({"rule", "add", "counts", "numbers.n >= 0"});
   gone.kill();
 
   std::size_t queries = 0;

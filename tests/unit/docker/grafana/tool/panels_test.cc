@@ -66,6 +66,9 @@ TEST(Promql, TranslatesEachKindOfSeries) {
        "sum by (le) (rate(m_bucket[$__rate_interval]))"},
       {"{ metric = 'm', as = 'quantile', quantile = 0.99, combine = ['sum by le'] }",
        "histogram_quantile(0.99, sum by (le) (rate(m_bucket[$__rate_interval])))"},
+      {"{ metric = 'm', combine = ['max by node'], by_label = 'sum' }",
+       "sum by (label) (max by (node) (m) * on (node) group_right () max by (node, label) "
+       "(dunlin_node_label))"},
       {"{ metric = 'm', combine = ['sum'], none = 0 }", "sum(m) or vector(0)"},
       {"{ metric = 'm', combine = ['max by node'], named = true, top = 3 }",
        "topk(3, max by (node) (m) * on (node) group_left (name) topk by (node) (1, max by (node, "
