@@ -24,13 +24,13 @@ def test_prometheus_sees_a_healthy_group_a_firing_rule_and_a_peer_that_is_away(r
         (rig.folder / f"{peer.name}.token").write_text(token)
         config = config.replace(address, listen)
     (rig.folder / "prometheus.yml").write_text(config)
-    address = f"127.0.0.1:{rig.free_port()}"
+    port = rig.free_port()
     rig.start("prometheus", "prometheus", "--config.file", rig.folder / "prometheus.yml",
-              "--storage.tsdb.path", rig.folder / "prometheus", "--web.listen-address", address)
+              "--storage.tsdb.path", rig.folder / "prometheus", "--web.listen-address", f"127.0.0.1:{port}")
 
     def awaits(query, wanted):
         def check():
-            answer = Client(f"http://{address}").ask("/api/v1/query?" + urllib.parse.urlencode({"query": query}))
+            answer = Client(port).ask("/api/v1/query?" + urllib.parse.urlencode({"query": query}))
             same(query, [float(each["value"][1]) for each in answer["data"]["result"]], wanted)
         rig.eventually(check)
 
