@@ -236,6 +236,13 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
   meter_.add(lookup_bytes(url_));
   const mqtt::token_ptr connected =
       client_->connect(connect_options(will, keep_alive), nullptr, answers_);
+  // A broker that leaves the CONNECT unanswered must not hold up the connections to others.
+  const auto look_for_socket = [&] {
+    find_socket(others);
+    if (!turn.owns_lock() || socket_.get() < 0 || (role && !role->passed())) return;
+    role.reset();
+    turn.unlock();
+  };
   // Find the socket early, so that the bytes of a refused handshake count, too.
   for (int n = 0; url_.tls && n < kHandshakePolls && !settles_within(kHandshakePoll); ++n) {
     find_socket(others);
@@ -243,12 +250,12 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
   }
   for (int n = 0; will.topic.empty() && n < kWakesMax; ++n) {
     const bool settled = settles_within(kFirstWakeAfter * (1 << n));
-    find_socket(others);
+    look_for_socket();
     if (settled || !PollWakers::all().wake(client_->get_server_uri())) break;
   }
   const bool in_time = wait_with_patience([&] {
     const bool settled = settles_within(socket_.get() < 0 ? kProgressPoll : kSilencePoll);
-    find_socket(others);
+    look_for_socket();
     return settled;
   });
   // Reset the connection and skip the diagnosis, which saves a busy broker two TLS handshakes.

@@ -38,7 +38,8 @@ class MqttSession final : private mqtt::callback {
   // Ends the connection, with a DISCONNECT unless abandon() or close() was called.
   ~MqttSession() override;
   // Lets only one connection to a broker begin at a time. A session finds its socket by looking for
-  // the one that appeared during its CONNECT.
+  // the one that appeared during its CONNECT. It keeps its turn until it has that socket, and with
+  // TLS until the broker's certificate has passed.
   static std::mutex& connecting();
   MqttSession(const MqttSession&) = delete;
   MqttSession& operator=(const MqttSession&) = delete;
