@@ -1021,6 +1021,7 @@ paths:
                 protocol: {type: integer}
                 timeout: {type: string}
                 group_wait: {type: string}
+                gather: {type: string}
                 repeat: {type: string}
                 resend: {type: string}
                 timezone: *oneOrMore

@@ -12,6 +12,7 @@
 #include "common/node/node.h"
 #include "common/node/process_clock.h"
 #include "common/query/output/format_table.h"
+#include "gateway/remote_server.h"
 
 namespace dunlin::gateway {
 
@@ -89,7 +90,7 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
     state_.error = done.error().context;
     state_.failures += 1;
     if (backlog_) backlog_->set_others({});
-    wake_.wait_for(lock, stop, pause, [] { return false; });
+    wake_.wait_for(lock, stop, std::max(pause, retry_pause_of(done.error())), [] { return false; });
     lock.unlock();
     pause = kReconnect.after(pause);
   }

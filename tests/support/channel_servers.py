@@ -59,7 +59,7 @@ class ChannelServer(socketserver.ThreadingTCPServer):
         self.times.append(time.monotonic())
         verdict = self.decide(len(self.times), message)
         if verdict == TAKE:
-            self.taken.append(message.decode())
+            self.taken.append(message.decode(errors="replace"))
         return verdict
 
 

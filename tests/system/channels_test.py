@@ -128,3 +128,11 @@ def test_a_flapping_rule_is_gathered_for_people_but_not_for_programs(rig):
     gate.stop()
     gate.start()
     rig.eventually(lambda: expect(any("All is well" in each for each in phone.taken[11:]), phone.taken))
+
+
+def test_a_sink_obeys_retry_after(rig):
+    server = HttpServer(rig, once(Limit("2")))
+    sink = f'[[sink]]\nname = "lake"\ntype = "prometheus"\nurl = "http://127.0.0.1:{server.port}/"\n'
+    Node(rig, "gateway", "gate", sink + TRACK).start().write("warm level=1")
+    rig.eventually(lambda: expect(server.taken, "no second request"))
+    expect(server.times[1] - server.times[0] > 1.5, server.times)
