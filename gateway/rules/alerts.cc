@@ -214,6 +214,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
     if (rules_changed && !rule.condition.ok() && warnings_.pass("rule " + name, now))
       telemetry::warn("rule_broken", {{"rule", name}, {"error", rule.condition.error().context}});
   }
+  follow_backlogs();
   if (std::exchange(connects_, report.broker.connects) != report.broker.connects)
     connected_at_ = now;
   const Duration wait = !report.broker.configured ? Duration()
@@ -240,6 +241,10 @@ void Alerts::reread_wording() {
           if (state.episode.id != 0) visit(Watched{rule, node, each, series}, state);
         }
       }
+    }
+    for (const auto& [key, found] : backlogs_.found()) {
+      const rules::AlertState ended{.episode = {found.episodes[0].began}};
+      visit_backlog(key, [&](const Watched& each) { visit(each, ended); });
     }
   };
   std::uint64_t episodes = 0;
@@ -545,6 +550,7 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
                                : key.node,
           *alert, &notified);
   }
+  add_backlogs(channel, notifications);
   return notifications;
 }
 
@@ -575,6 +581,7 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule,
     problems.push_back(
         "the rule matches no series; check the names of its streams, fields and tags");
   problems.insert(problems.end(), rule.problems.begin(), rule.problems.end());
+  problems.push_back(backlogs_.problem(rule.name()));
   if (!without_limit.empty())
     problems.push_back("the table has no limit for " + some_of(std::move(without_limit)));
   for (const std::string& channel : rule.channels) {

@@ -2,6 +2,7 @@
 
 #include "common/fleet/fleet_tables.h"
 #include "gateway/feature.h"
+#include "gateway/rules/backlogs.h"
 #include "gateway/rules/notifier.h"
 #include "gateway/rules/problem_alerts.h"
 #include "gateway/rules/rule_manager.h"
@@ -22,6 +23,8 @@ class Alerts {
 
   // Takes the node's events, to learn of changed tables. Any thread may call it.
   void on_event(const Event& event);
+  // Takes the node's news of readings; see Backlogs::note(). Any thread may call it.
+  void on_readings(const NodeId& node, UtcMicros earliest) { backlogs_.note(node, earliest); }
   // Returns one row for each rule: where it fires, and what is wrong. Any thread may call it.
   Result<SqlResult> list();
   // Returns one row for each series that fires, or with `state=ended` for each series whose last
@@ -90,6 +93,13 @@ class Alerts {
   const rules::Silence* silence_of(const Watched& watched, UtcMicros time) const;
   const rules::Silence* acknowledgement_of(const Watched& watched,
                                            const rules::Episode& episode) const;
+  // The next functions send the episodes of backlogs (backlog_alerts.cc).
+  void follow_backlogs();
+  using VisitWatched = std::function<void(const Watched&)>;
+  // Visits the series of an entry of Backlogs::found(), if its rule still applies.
+  void visit_backlog(const Backlogs::Key& key, const VisitWatched& visit) const;
+  std::vector<PastEpisode> owed_episodes(const Watched& watched, const std::string& channel) const;
+  void add_backlogs(const std::string& channel, Notifier::Notifications& notifications) const;
   SqlValues row_of(const ManagedRule& rule) const;
   SqlValues row_of(const Watched& watched, const rules::AlertState& state) const;
   // Leaves out the problems of the devices in `excused`.
@@ -109,6 +119,7 @@ class Alerts {
   std::mutex work_mutex_;  // guards the members up to `mutex_`
   RuleManager manager_;
   Wording wording_;
+  Backlogs backlogs_{options_.data_dir};
   bool metadata_changed_ = true;
   std::uint64_t worded_episodes_ = 0;  // a checksum of the episodes whose fields were last read
   Instant worded_at_{};                // the earliest time to read the fields again

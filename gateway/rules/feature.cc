@@ -65,6 +65,7 @@ Feature rules_feature(config::Table& root) {
             context.config(), store.channels(), context.inputs));
         context.on_event(std::bind_front(&Alerts::on_event, &alerts));
         context.on_metrics(std::bind_front(&Alerts::add_metrics, &alerts));
+        context.on_readings(std::bind_front(&Alerts::on_readings, &alerts));
         context.route("GET", "/v1/rules", Permission::read,
                       [&alerts](const http::Request&) { return respond(alerts.list()); });
         context.route("GET", "/v1/alerts", Permission::read_own,
