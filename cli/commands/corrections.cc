@@ -35,7 +35,11 @@ Result<int> correct(const NodeArguments& args, const CorrectionOptions& options,
     for (json& body : corrections) {
       body["reason"] = options.reason;
       body["dry_run"] = dry_run;
-      DUNLIN_ASSIGN(const json answer, call_gateway(args, "POST", "/v1/corrections", body));
+      if (options.yes) body["confirm"] = true;
+      DUNLIN_ASSIGN(const json answer,
+                    call_confirmed(args, "POST", "/v1/corrections", body, false));
+      // The user answers the warning of the preview.
+      if (!answer.at("warning").is_null()) body["confirm"] = true;
       print_correction(answer, dry_run, args.format);
     }
     return {};
@@ -316,8 +320,8 @@ Result<int> list_corrections(const NodeArguments& args) {
 }
 
 Result<int> undo_correction(const NodeArguments& args, const CorrectionOptions& options) {
-  DUNLIN_TRY(call_gateway(args, "POST", "/v1/corrections/undo",
-                          {{"id", options.id}, {"reason", options.reason}}));
+  DUNLIN_TRY(call_confirmed(args, "POST", "/v1/corrections/undo",
+                            {{"id", options.id}, {"reason", options.reason}}, options.yes));
   daemon::print_line("The correction " + options.id + " is undone.");
   return kOk;
 }
@@ -482,10 +486,12 @@ void add_correction_commands(CLI::App& app, Command& chosen) {
       .with_format();
   const auto options = std::make_shared<CorrectionOptions>();
   const char* const id = "Id of the correction, from `dunlin correction list`";
-  correcting(group, chosen, "undo", "Undo a correction, so that the former values appear again",
-             options, undo_correction)
-      .app->add_option("id", options->id, id)
-      ->required();
+  CLI::App* const undo =
+      correcting(group, chosen, "undo", "Undo a correction, so that the former values appear again",
+                 options, undo_correction)
+          .app;
+  undo->add_option("id", options->id, id)->required();
+  undo->add_flag("--yes", options->yes, "Do not ask for confirmation");
   CLI::App* const purge =
       correcting(group, chosen, "purge",
                  "Free the disks of the gateways of deleted readings. You cannot undo this",

@@ -841,11 +841,12 @@ void add_gateway_route(CLI::App& command, Command& chosen,
 }
 
 Result<int> rename_device(const NodeArguments& args, const std::string& device,
-                          const std::string& name) {
+                          const std::string& name, bool yes) {
   DUNLIN_ASSIGN(const auto found, find_devices(args, device, true));
   if (found.size() != 1) return {Errc::invalid_argument, "name one device"};
-  DUNLIN_ASSIGN(const nlohmann::json done,
-                call_gateway(args, "POST", "/v1/names", {{"node", found[0].node}, {"name", name}}));
+  DUNLIN_ASSIGN(
+      const nlohmann::json done,
+      call_confirmed(args, "POST", "/v1/names", {{"node", found[0].node}, {"name", name}}, yes));
   std::puts(query::printable(text_of(done, "former") + " is now called " + name +
                              ", and keeps its readings, settings and rules.")
                 .c_str());
@@ -855,14 +856,16 @@ Result<int> rename_device(const NodeArguments& args, const std::string& device,
 // Adds `device rename` (docs/guides/manage.md, "Rename a device").
 void add_device_rename(CLI::App& device, Command& chosen) {
   const auto given = std::make_shared<std::pair<std::string, std::string>>();
+  const auto yes = std::make_shared<bool>();
   const NodeCommand rename(
       device, chosen, "rename", "Give a device or gateway another name, also while it is offline",
-      [given](const NodeArguments& args) {
-        return rename_device(args, given->first, given->second);
+      [given, yes](const NodeArguments& args) {
+        return rename_device(args, given->first, given->second, *yes);
       },
       Needs::gateway);
   rename.app->add_option("old", given->first, "Name or id of the device")->required();
   rename.app->add_option("new", given->second, "Its new name")->required();
+  rename.app->add_flag("--yes", *yes, "Do not ask for confirmation");
 }
 
 Result<int> print_device_log(const NodeArguments& args) {

@@ -9,11 +9,13 @@
 #include "cli/commands/completeness.h"
 #include "cli/commands/corrections.h"
 #include "cli/commands/sql_advice.h"
+#include "cli/commands/terminal.h"
 #include "common/base/data_files.h"
 #include "common/base/os/files.h"
 #include "common/base/text/json.h"
 #include "common/base/text/text.h"
 #include "common/daemon/print_sql.h"
+#include "common/query/output/format_table.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/statement.h"
 #include "common/storage/row_values.h"
@@ -106,13 +108,13 @@ Result<int> query_remotely(const NodeArguments& args, const std::string& sql) {
 
 // Runs a statement that the node may turn into a correction. SharedTables knows no corrections, so
 // its transport adds the reason and takes the correction out of the answer.
-Result<int> change_rows_or_readings(const NodeArguments& args, const std::string& sql) {
+Result<int> change_rows_or_readings(const NodeArguments& args, const std::string& sql, bool yes) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   nlohmann::json correction;
   const auto transport = [&](client::Request request, client::Answer& answer,
                              const auto&) -> Result<void> {
     if (request.target.starts_with("/v1/sql?"))
-      request.target += "&reason=" + client::escaped(args.reason);
+      request.target += "&reason=" + client::escaped(args.reason) + (yes ? "&confirm=true" : "");
     DUNLIN_ASSIGN(answer, node->send(request));
     const auto body = parse_json(answer.body);
     if (body.contains("correction")) correction = body["correction"];
@@ -123,15 +125,23 @@ Result<int> change_rows_or_readings(const NodeArguments& args, const std::string
     const Result<SqlResult> rows = tables->dry_run(sql);
     if (correction.is_null()) return print_rows(rows, args);
   } else {
-    DUNLIN_ASSIGN(const SharedTables::Written written, tables->write(sql));
-    DUNLIN_TRY(wait_if_requested(args, *tables, written));
-    if (correction.is_null()) daemon::print_written(written, args.format);
+    Result<SharedTables::Written> written = tables->write(sql);
+    if (!written.ok() && written.error().reason == "needs_confirmation") {
+      std::fprintf(stderr, "Warning: %s.\n", query::printable(written.error().context).c_str());
+      DUNLIN_ASSIGN(yes, confirms("Make this correction?"));
+      if (!yes) return {Errc::closed, "nothing was changed"};
+      written = tables->write(sql);
+    }
+    DUNLIN_TRY(written);
+    DUNLIN_TRY(wait_if_requested(args, *tables, *written));
+    if (correction.is_null()) daemon::print_written(*written, args.format);
   }
   if (!correction.is_null()) print_correction(correction, args.dry_run, args.format);
   return kOk;
 }
 
-Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
+Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql,
+                          bool yes) {
   const bool reads = query::kind_of_statement(sql) == query::StatementKind::reads;
   if ((!args.wait_complete.empty() || args.original) && (!reads || !args.as_of.empty()))
     return {Errc::invalid_argument,
@@ -142,7 +152,7 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
     return prefers_files(args, sql) ? query_files(args, sql) : query_remotely(args, sql);
   if (reads) return query_as_of(args, sql);
   if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
-  if (query::may_correct(sql)) return change_rows_or_readings(args, sql);
+  if (query::may_correct(sql)) return change_rows_or_readings(args, sql, yes);
   if (args.dry_run) return print_rows(tables.dry_run(sql), args);
   DUNLIN_ASSIGN(const SharedTables::Written written, tables.write(sql));
   DUNLIN_TRY(wait_if_requested(args, tables, written));
@@ -152,6 +162,7 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
 
 struct SqlRange {
   std::string from, to;
+  bool yes = false;
 };
 
 Result<std::string> with_range(const std::string& sql, const SqlRange& range) {
@@ -177,7 +188,7 @@ Result<int> run_sql(const SqlRange& range, const NodeArguments& args) {
   DUNLIN_ASSIGN(const std::string sql, with_range(written, range));
   DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   warn_of_pitfalls(sql);
-  const Result<int> code = run_statement(args, *tables, sql);
+  const Result<int> code = run_statement(args, *tables, sql, range.yes);
   if (code.ok()) return code;
   return with_sql_advice(code.error(), sql, args.node);
 }
@@ -256,6 +267,7 @@ void add_table_commands(CLI::App& app, Command& chosen) {
       ->type_name("TIME");
   sql.app->add_option("--to", range->to, "Value of :to")->type_name("TIME");
   add_wait_complete(sql);
+  sql.app->add_flag("--yes", range->yes, "Do not ask before a rename that may change alerts");
   sql.app->add_flag("--dry-run", sql.arguments->dry_run,
                     "Show what would change, and write nothing");
   NodeCommand(noun(app, "table"), chosen, "history",

@@ -327,7 +327,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi
        read_own,
        sql,
        {"format", "completeness", "original", "reason", "dry_run", "limit", "write", "saved",
-        "transaction"}},
+        "transaction", "confirm"}},
       {"POST", "/v1/export", read_own, std::bind_front(&Queries::export_page, &queries)},
       {"GET", "/v1/fields", read_own, std::bind_front(&Queries::fields, &queries), {"node"}},
       {"GET",

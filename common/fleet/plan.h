@@ -121,11 +121,10 @@ struct Plan {
   struct ScopedRule {
     Rule rule;
     std::string scope;
-    std::string notify;           // names of the gateways' channels, separated by commas
-    UtcMicros time = 0;           // when the operator wrote the rule; 0 if unknown
-    bool has_limits = false;      // rules::Condition::has_limits(); read_plan() sets it
-    bool renamed = false;         // the condition has a name that a correction gives or takes away
-    bool series_renamed = false;  // a correction renames its series, so gateways raise the alerts
+    std::string notify;       // names of the gateways' channels, separated by commas
+    UtcMicros time = 0;       // when the operator wrote the rule; 0 if unknown
+    bool has_limits = false;  // rules::Condition::has_limits(); read_plan() sets it
+    bool renamed = false;     // the condition has a name that a correction gives or takes away
 
     // Returns why a device cannot run the rule, or "" if it can.
     std::string obstacle() const;

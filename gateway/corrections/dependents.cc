@@ -5,27 +5,12 @@
 #include "common/base/problems/problem.h"
 #include "common/base/text/text.h"
 #include "common/rules/condition.h"
+#include "gateway/renames/unfollowed.h"
 #include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
 
-namespace {
-
 using series::Correction;
-
-// Returns whether SQL has a name as a whole word, also inside a text such as '$.room'.
-bool mentions(const std::string& sql, const std::string& name) {
-  const std::string text = " " + lower(sql) + " ", word = lower(name);
-  const auto joins = [](unsigned char c) { return std::isalnum(c) != 0 || c == '_' || c >= 0x80; };
-  for (std::size_t at = 0; (at = text.find(word, at + 1)) < text.size() - word.size();) {
-    const bool begins = !joins(static_cast<unsigned char>(text[at - 1])) ||
-                        std::string_view(text).substr(0, at).ends_with("stream_");
-    if (begins && !joins(static_cast<unsigned char>(text[at + word.size()]))) return true;
-  }
-  return false;
-}
-
-}  // namespace
 
 Result<std::string> breakage_warning(query::Reader& reader, const Correction& correction) {
   std::vector<std::string> former, broken;
@@ -45,6 +30,16 @@ SELECT 'rule', name, CAST(ifnull(condition, '') AS TEXT) FROM tables.fleet_rules
 SELECT 'panel', ifnull(title, ''), CAST(ifnull(query, '') AS TEXT) FROM tables.fleet_dashboards
   WHERE kind GLOB 'sql*' UNION ALL
 SELECT type, name, sql FROM tables.dunlin_schema WHERE name NOT GLOB 'fleet_*' ORDER BY 1, 2)sql"));
+  DUNLIN_ASSIGN(const auto texts, read_rule_texts(reader));
+  // A limit finds its row by a former name.
+  const auto is_only_for_limits = [&texts](const std::string& table) {
+    bool is_named = false;
+    for (const auto& [rule, each] : texts) {
+      if (each.tables.contains(table) && !each.sql.empty()) return false;
+      is_named = is_named || each.tables.contains(table);
+    }
+    return is_named;
+  };
   for (const SqlValues& row : saved.rows) {
     const auto text = [&row](std::size_t column) {
       return std::holds_alternative<std::string>(row[column]) ? std::get<std::string>(row[column])
@@ -52,7 +47,7 @@ SELECT type, name, sql FROM tables.dunlin_schema WHERE name NOT GLOB 'fleet_*' O
     };
     const std::string kind = text(0), name = text(1), sql = text(2);
     const auto is_in_sql = [&sql](const std::string& each) { return mentions(sql, each); };
-    // A table follows nothing. One with limits or prices has a column with the name of the tag.
+    // A table follows nothing. One with prices has a column with the name of the tag.
     const auto is_in_table = [&](const series::TagCondition& tag) {
       return is_in_sql(tag.key) && std::ranges::any_of(former, [&](const std::string& value) {
                const auto found =
@@ -64,6 +59,7 @@ SELECT type, name, sql FROM tables.dunlin_schema WHERE name NOT GLOB 'fleet_*' O
     };
     const bool follows =
         (kind == "rule" && (!rules::is_query(sql) || rules::formula_in(sql))) || kind == "index";
+    if (kind == "table" && is_only_for_limits(name)) continue;
     if (kind == "table" ? std::ranges::any_of(correction.tags, is_in_table)
                         : !follows && std::ranges::any_of(former, is_in_sql) &&
                               std::ranges::any_of(correction.streams, is_in_sql))

@@ -17,9 +17,11 @@
 #include "gateway/corrections/attachment.h"
 #include "gateway/corrections/dependents.h"
 #include "gateway/corrections/exchanges.h"
+#include "gateway/corrections/rename_check.h"
 #include "gateway/corrections/statement.h"
 #include "gateway/corrections/undo.h"
 #include "gateway/feature.h"
+#include "gateway/rules/alerts.h"
 
 namespace dunlin::gateway {
 
@@ -187,6 +189,16 @@ std::string correction_warning(query::Reader& reader, const corrections::Preview
          "other.";
 }
 
+// Returns correction_warning(), after a sentence about the alerts that a rename may change. Fails
+// with `needs_confirmation` if there are any, unless `may_change_alerts` is set.
+Result<std::string> checked_warning(query::Reader& reader, const CorrectionWriter& writer,
+                                    const corrections::Preview& preview, bool may_change_alerts) {
+  DUNLIN_ASSIGN(const Unfollowed found, writer.check_rename(reader, preview.correction));
+  if (!may_change_alerts) DUNLIN_TRY(found.require_none());
+  const std::string warning = correction_warning(reader, preview);
+  return found.empty() ? warning : found.text() + (warning.empty() ? "." : ". ") + warning;
+}
+
 json describe(const corrections::Preview& preview, const std::string& warning) {
   return {{"id", preview.correction.id.empty() ? json() : json(preview.correction.id)},
           {"description", preview.correction.describe()},
@@ -250,10 +262,12 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   }
   read_entries(body, correction);
   const bool dry_run = body.get<bool>("dry_run", false);
+  const bool confirm = body.get<bool>("confirm", false);
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(const corrections::Preview preview,
                 prepare_correction(reader, writer, {std::move(correction)}));
-  const std::string warning = correction_warning(reader, preview);
+  DUNLIN_ASSIGN(const std::string warning,
+                checked_warning(reader, writer, preview, dry_run || confirm));
   DUNLIN_ASSIGN(const MadeCorrection made, record_correction(writer, preview, dry_run));
   return describe(made.preview, warning);
 }
@@ -427,6 +441,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
                                const CorrectionWriter& writer, const http::Request& request) {
   Body body(request);
   const auto id = body.get<std::string>("id");
+  const bool confirm = action == "undo" && body.get<bool>("confirm", false);
   const auto reason = body.get<std::string>("reason", "");
   body.require(reason.size() <= kReasonBytesMax, "a reason has at most 1,000 bytes");
   DUNLIN_TRY(body.check());
@@ -458,6 +473,12 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
     settled.push_back(step);
     rows.push_back({settlement + (step.attaches() ? "." + std::to_string(settled.size()) : ""),
                     action, "[]", step.id, nullptr});
+  }
+  if (action == "undo" && !confirm) {
+    Correction undone = *found;
+    undone.undone = true;
+    DUNLIN_ASSIGN(const Unfollowed unfollowed, writer.check_rename(reader, std::move(undone)));
+    DUNLIN_TRY(unfollowed.require_none());
   }
   DUNLIN_TRY(
       writer.tables.write_as(writer.user, kInsertCorrections, {now, reason, json_text(rows)}));
@@ -512,13 +533,15 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables:
     const Result<corrections::Preview> prepared =
         prepare_correction(reader, writer, **std::move(request));
     if (!prepared.ok()) return plan_problem(prepared.error());
-    const std::string warning = correction_warning(reader, *prepared);
+    const Result<std::string> warning =
+        checked_warning(reader, writer, *prepared, write.dry_run || write.confirm);
+    if (!warning.ok()) return plan_problem(warning.error());
     const Result<MadeCorrection> made = record_correction(writer, *prepared, write.dry_run);
     if (!made.ok()) return plan_problem(made.error());
     const corrections::Preview& preview = made->preview;
     json answer{{"changed", preview.readings}, {"entry", made->written.entry},
                 {"columns", json::array()},    {"rows", json::array()},
-                {"truncated", false},          {"correction", describe(preview, warning)}};
+                {"truncated", false},          {"correction", describe(preview, *warning)}};
     if (write.dry_run) {
       answer["columns"] = {"table", "key", "change"};
       answer["rows"].push_back({preview.correction.streams.front(),
@@ -538,7 +561,11 @@ void add_correction_endpoints(Context& context) {
       std::function<Result<json>(query::Reader&, const CorrectionWriter&, const http::Request&)>;
   Queries& queries = api_of(context).queries();
   const auto writer_for = [&context](const std::string& user) {
-    return CorrectionWriter{*context.tables(), user, &context.node()};
+    const auto check = [&context](query::Reader& reader, Correction change) {
+      return check_rename(reader, *context.find<Alerts>(), context.config().database.data_dir,
+                          std::move(change));
+    };
+    return CorrectionWriter{*context.tables(), user, &context.node(), check};
   };
   const auto posts = [&](const char* path, const Handle& handle) {
     const auto handler = [&queries, writer_for, handle](const http::Request& request) {

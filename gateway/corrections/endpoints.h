@@ -1,8 +1,11 @@
 #pragma once
 
+#include <functional>
+
 #include "common/base/shared_tables.h"
 #include "common/node/node_view.h"
 #include "gateway/corrections/preview.h"
+#include "gateway/renames/unfollowed.h"
 
 namespace dunlin::gateway {
 
@@ -11,6 +14,8 @@ struct CorrectionWriter {
   SharedTables& tables;
   std::string user;                // the caller has checked that this user may write
   node::NodeView* node = nullptr;  // tells which devices have slow clocks
+  // Tells what a rename, or its undo, would do to alerts.
+  std::function<Result<Unfollowed>(query::Reader&, series::Correction)> check_rename = {};
 };
 
 // Returns "", or a warning of the devices whose clocks are wrong.

@@ -54,7 +54,8 @@ class RenameCheck {
 
   void check(const ManagedRule& rule) {
     const Result<rules::Condition> after =
-        rule.query ? rule.condition : present_condition(rule.condition_text(), after_->corrections());
+        rule.query ? rule.condition
+                   : present_condition(rule.condition_text(), after_->corrections());
     if (!rule.condition.ok() || !after.ok()) return;
     if (rule.query) check_query(rule);
     if (!rule.row.rule.output.empty() && !rule.row.renamed &&
@@ -102,9 +103,11 @@ class RenameCheck {
       if (column == nullptr) continue;
       keys_.push_back(column->declared);
       given_.push_back(each.value);
-      const auto tag = std::ranges::find(change_.tags, column->declared, &series::TagCondition::key);
+      const auto tag =
+          std::ranges::find(change_.tags, column->declared, &series::TagCondition::key);
       if (tag == change_.tags.end()) taken_.push_back(column->declared);  // any value may go
-      if (tag != change_.tags.end()) taken_.insert(taken_.end(), tag->values.begin(), tag->values.end());
+      if (tag != change_.tags.end())
+        taken_.insert(taken_.end(), tag->values.begin(), tag->values.end());
     }
     // The stream of an undone rename may have another name by now.
     for (const std::string& stream : change_.streams)
@@ -112,8 +115,8 @@ class RenameCheck {
   }
 
   // A join or a split matters only to series that fire or are silenced.
-  void check_tangled(const ManagedRule& rule, const Lineage::Move& move, const std::string& device) {
-    const Tags tags = rules::tags_of_series(move.from);
+  void check_tangled(const ManagedRule& rule, const Lineage::Move& move,
+                     const std::string& device) {
     for (const auto& [node, instance] : rule.instances) {
       if (node != kNoDevice && node.to_string() != move.node) continue;
       for (const auto& [key, state] : instance.series) {
@@ -122,7 +125,8 @@ class RenameCheck {
       }
     }
     for (const rules::Silence& each : silences_) {
-      if (silence_selects(each, {rule.name(), move.node, device, move.from}, *rule.condition, *before_))
+      if (silence_selects(each, {rule.name(), move.node, device, move.from}, *rule.condition,
+                          *before_))
         found.silences.insert(each.rule + " " + rules::series_key(each.tags));
     }
   }
@@ -130,9 +134,11 @@ class RenameCheck {
   // SQL follows nothing. A formula follows, unless it has the name that the rename gives.
   void check_query(const ManagedRule& rule) {
     const RuleTexts& texts = texts_[rule.name()];
-    const std::vector<std::string> read = rule.condition->query.value_or(rules::Condition::Query()).streams;
+    const std::vector<std::string> read =
+        rule.condition->query.value_or(rules::Condition::Query()).streams;
     const auto names_any = [](const std::string& text, const std::vector<std::string>& names) {
-      return std::ranges::any_of(names, [&](const std::string& name) { return mentions(text, name); });
+      return std::ranges::any_of(names,
+                                 [&](const std::string& name) { return mentions(text, name); });
     };
     if (std::ranges::find_first_of(read, streams_) == read.end() &&
         !names_any(texts.sql + "\n" + texts.formulas, streams_))

@@ -19,6 +19,7 @@
 #include "common/series/device_labels.h"
 #include "gateway/manage/controller.h"
 #include "gateway/manage/customer_gains.h"
+#include "gateway/renames/unfollowed.h"
 
 namespace dunlin::gateway {
 
@@ -337,6 +338,7 @@ Result<json> post_name(const Context& context, const PlanWriter& plan,
                        const http::Request& request) {
   Body body(request);
   const auto given = body.get<std::string>("node"), name = body.get<std::string>("name");
+  const bool confirm = body.get<bool>("confirm", false);
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(given));
   const std::string id = node.to_string();
@@ -354,6 +356,11 @@ Result<json> post_name(const Context& context, const PlanWriter& plan,
   if (name == former) return answer;
   if (!devices.owners.contains(name) || devices.owners.at(name) != id)
     DUNLIN_TRY(check_new_name(context, report, devices, id, name));
+  if (!confirm) {
+    DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
+    DUNLIN_ASSIGN(const Unfollowed unfollowed, unfollowed_by(reader, {former, name}));
+    DUNLIN_TRY(unfollowed.require_none());
+  }
   // A name that two devices share stays with the other one.
   const bool shared = std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& each) {
     return each.node != node && !each.revoked &&

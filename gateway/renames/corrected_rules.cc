@@ -22,8 +22,15 @@ bool changes_results(const rules::Condition& condition, const series::Correction
   if (rename.action == CorrectionAction::rename_tag) {
     return std::ranges::any_of(rename.set, [&](const auto& each) {
       const series::Correction::Column* const column = rename.column(each.column);
-      return selects_by(condition, each.column) ||
-             (column != nullptr && selects_by(condition, column->declared));
+      const std::string& key = column == nullptr ? each.column : column->declared;
+      const auto former = std::ranges::find(rename.tags, key, &series::TagCondition::key);
+      const auto is_changed = [&](const rules::Condition::TagTest& test) {
+        return test.key == key && (former == rename.tags.end() || test.value == each.value ||
+                                   std::ranges::count(former->values, test.value) > 0);
+      };
+      return std::ranges::any_of(condition.comparisons, [&](const auto& comparison) {
+        return std::ranges::any_of(comparison.selector, is_changed);
+      });
     });
   }
   for (const std::string& name : {rename.old_name, rename.new_name}) {
@@ -175,25 +182,25 @@ Result<rules::Condition> present_condition(std::string_view text,
   return condition;
 }
 
+bool misleads_devices(const std::string& text, const series::Corrections& corrections) {
+  if (corrections.empty()) return false;
+  const Result<rules::Condition> written = rules::Condition::parse(text),
+                                 condition = present_condition(text, corrections);
+  if (!condition.ok()) return false;
+  constexpr auto kSelector = &rules::Condition::Comparison::selector;
+  if (!std::ranges::equal(written->comparisons, condition->comparisons, {}, kSelector, kSelector))
+    return true;
+  return std::ranges::any_of(corrections, [&](const series::Correction& each) {
+    // An attached history changes nothing about the readings that a sensor takes from now on.
+    return !each.undone && each.is_standing() && !each.attaches() &&
+           each.action != CorrectionAction::unknown && concerns(*condition, each) &&
+           changes_results(*condition, each);
+  });
+}
+
 void mark_renamed_rules(const series::Corrections& corrections, fleet::Plan& plan) {
-  for (fleet::Plan::ScopedRule& rule : plan.rules) {
-    const Result<rules::Condition> written = rules::Condition::parse(rule.rule.condition),
-                                   condition = present_condition(rule.rule.condition, corrections);
-    if (!condition.ok()) continue;
-    constexpr auto kSelector = &rules::Condition::Comparison::selector;
-    rule.renamed =
-        !std::ranges::equal(written->comparisons, condition->comparisons, {}, kSelector, kSelector);
-    for (const series::Correction& each : corrections) {
-      // An attached history changes nothing about the readings that a sensor takes from now on.
-      if (each.undone || !each.is_standing() || each.attaches() ||
-          each.action == CorrectionAction::unknown || !concerns(*condition, each))
-        continue;
-      rule.renamed = rule.renamed || changes_results(*condition, each);
-      // The row of a renamed field does not say whether it is a tag.
-      rule.series_renamed = rule.series_renamed || each.action != CorrectionAction::rename_stream ||
-                            condition->any_stream;
-    }
-  }
+  for (fleet::Plan::ScopedRule& rule : plan.rules)
+    rule.renamed = misleads_devices(rule.rule.condition, corrections);
 }
 
 }  // namespace dunlin::gateway

@@ -34,7 +34,10 @@ SubjectName present_subject(const SubjectName& written, const series::Correction
 Result<rules::Condition> present_condition(std::string_view text,
                                            const series::Corrections& corrections);
 
-// Sets `renamed` and `series_renamed` in each rule of the plan.
+// Returns whether a device, which knows only the written names, would come to other results for a
+// condition. It is false for a query.
+bool misleads_devices(const std::string& text, const series::Corrections& corrections);
+// Sets `renamed` in each rule of the plan.
 void mark_renamed_rules(const series::Corrections& corrections, fleet::Plan& plan);
 
 }  // namespace dunlin::gateway

@@ -24,7 +24,8 @@ bool table_has(query::Reader& reader, const std::string& table, const SqlValue& 
   const Result<query::Table> head = reader.query("SELECT *" + from + " LIMIT 0");
   if (!head.ok()) return true;
   std::string tests = "0";
-  for (const std::string& column : head->columns) tests += " OR t." + double_quoted(column) + " = ?1";
+  for (const std::string& column : head->columns)
+    tests += " OR t." + double_quoted(column) + " = ?1";
   const Result<query::Table> found =
       reader.query("SELECT 1" + from + " WHERE " + tests + " LIMIT 1", SqlValues{name});
   return !found.ok() || !found->rows.empty();
@@ -145,7 +146,8 @@ Result<Unfollowed> unfollowed_by(query::Reader& reader, const DeviceRename& rena
   DUNLIN_ASSIGN(const query::Table named, reader.query(R"sql(
 SELECT rule, '' FROM tables.fleet_alerts WHERE state = 'query:firing' AND instr(node, ?1) > 32
 UNION SELECT rule, tags FROM tables.fleet_silences WHERE instr(tags, ?1) > 0
-  AND ifnull(expires > unixepoch() * 1000000, 1))sql", SqlValues{rename.former}));
+  AND ifnull(expires > unixepoch() * 1000000, 1))sql",
+                                                       SqlValues{rename.former}));
   for (const SqlValues& row : named.rows) {
     const auto rule = all.find(text_in_cell(row[0]));
     if (rule == all.end() || rule->second.sql.empty()) continue;

@@ -123,7 +123,9 @@ Result<SqlResult> Alerts::list_limits(const http::Request& request,
       if (!subject.starts_with(prefix) || !each.selects(tags)) continue;
       const SqlValue* value = &each.value;
       if (const LimitTables* const tables = manager_.limits_of(rule); each.limit)
-        value = tables ? tables->for_device(instance->second.device)(*each.limit, tags) : nullptr;
+        value = tables ? tables->for_device(instance->second.device, node.to_string())(*each.limit,
+                                                                                       tags)
+                       : nullptr;
       if (const double* const number = std::get_if<double>(value))
         out.rows.push_back({name, subject.substr(prefix.size()),
                             kSigns[static_cast<int>(each.test)],

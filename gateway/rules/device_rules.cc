@@ -68,7 +68,9 @@ void DeviceRules::start(const std::string& condition, const Moment& now) {
 void DeviceRules::restart(const std::string& condition, const Moment& now) {
   if (!hosted_.contains(condition)) return;
   rules::SeriesStates ended = std::move(hosted_.at(condition).ended);
+  rules::SeriesStates continued = std::move(hosted_.at(condition).continued);
   for (const auto& [key, state] : alert_states(condition)) {
+    if (state.state == rules::State::firing) continued[key] = state;
     if (state.state == rules::State::ok && state.episode.count != 0) ended[key] = state;
   }
   const Hosted& old = hosted_.at(condition);
@@ -76,6 +78,24 @@ void DeviceRules::restart(const std::string& condition, const Moment& now) {
   start(condition, now);
   hosted_.at(condition).untested = std::move(untested);
   hosted_.at(condition).ended = std::move(ended);
+  hosted_.at(condition).continued = std::move(continued);
+}
+
+void DeviceRules::rename(const std::string& condition, const PresentKeys& present,
+                         const Moment& now) {
+  const Result<rules::Condition> parsed = present_condition(condition, *corrections_);
+  if (!hosted_.contains(condition) || !parsed.ok()) return;
+  Hosted& hosted = hosted_.at(condition);
+  rules::Engine engine(*parsed, now.utc, {});
+  move_series(hosted.engine, present, engine);
+  hosted.engine = std::move(engine);
+  hosted.limits = nullptr;
+  hosted.caught_up = false;  // the engine may have got readings under names that it did not know
+  hosted.ended = with_present_keys(hosted.ended, present);
+  hosted.continued = with_present_keys(hosted.continued, present);
+  for (const auto& [key, times] : std::exchange(hosted.untested.series, {})) {
+    for (const std::string& each : present(key)) hosted.untested.series.emplace(each, times);
+  }
 }
 
 void DeviceRules::set_skew(Duration skew) {
@@ -87,10 +107,11 @@ Duration DeviceRules::correction() const {
 }
 
 void DeviceRules::set_limits(const std::string& condition,
-                             std::shared_ptr<const LimitTables> limits, const std::string& device) {
+                             std::shared_ptr<const LimitTables> limits, const std::string& device,
+                             const std::string& node) {
   Hosted& hosted = hosted_.at(condition);
   if (hosted.limits == limits) return;
-  hosted.engine.set_limits(limits->for_device(device));
+  hosted.engine.set_limits(limits->for_device(device, node));
   hosted.limits = std::move(limits);
 }
 

@@ -7,6 +7,7 @@
 #include "common/series/corrections/correction.h"
 #include "common/series/reading.h"
 #include "gateway/rules/limit_tables.h"
+#include "gateway/rules/renamed_alerts.h"
 
 namespace dunlin::gateway {
 
@@ -46,6 +47,7 @@ class DeviceRules {
     std::optional<Instant> grace_from = {};  // the end of the last outage
     Duration grace{};
     std::optional<Instant> presumed_at = {};  // when presume() last expected readings
+    rules::SeriesStates continued = {};       // the episodes that a new engine takes over
   };
 
   // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. Starts
@@ -56,6 +58,8 @@ class DeviceRules {
   std::map<std::string, Hosted>& hosted() { return hosted_; }  // by condition
   // Replaces the engine of a condition, so that it needs the stored readings again.
   void restart(const std::string& condition, const Moment& now);
+  // Gives the engine of a condition the present names, and keeps all that it knows.
+  void rename(const std::string& condition, const PresentKeys& present, const Moment& now);
   // Notes that the device has this stream, so that a `missing` condition can fire for it.
   void expect(std::string_view stream, const Moment& now);
   // Sets whether a `missing` condition fires although the device has never had its stream. The
@@ -66,7 +70,7 @@ class DeviceRules {
   // Sets the tables of a condition with limits. If they differ from the last ones, the next
   // decide() tests all series again.
   void set_limits(const std::string& condition, std::shared_ptr<const LimitTables> limits,
-                  const std::string& device);
+                  const std::string& device, const std::string& node = {});
 
   // These two functions carry the engine of a condition over a restart.
   Bytes save(const std::string& condition) const;

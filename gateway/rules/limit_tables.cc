@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/data_files.h"
+#include "common/rules/alert_state.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::gateway {
@@ -51,9 +52,12 @@ Result<LimitTables::Column> LimitTables::read_column(const std::string& data_dir
   return column;
 }
 
-LimitTables LimitTables::read(const std::string& data_dir, const rules::Condition& condition) {
+LimitTables LimitTables::read(const std::string& data_dir, const rules::Condition& condition,
+                              std::shared_ptr<const Lineage> lineage) {
   LimitTables tables;
   if (!condition.has_limits()) return tables;
+  tables.condition_ = condition;
+  tables.lineage_ = std::move(lineage);
   Result<series::Replacements> devices = series::Replacements::beside(log_file_in(data_dir));
   if (devices.ok()) tables.devices_ = *std::move(devices);
   if (!devices.ok()) tables.error_ = devices.error().context;
@@ -66,13 +70,13 @@ LimitTables LimitTables::read(const std::string& data_dir, const rules::Conditio
   return tables;
 }
 
-rules::Condition::FindLimit LimitTables::for_device(std::string device) const {
+rules::Condition::FindLimit LimitTables::for_device(std::string device, std::string node) const {
   device = devices_.present_name(device);
   std::vector<std::string> names = devices_.former_names(device);
   names.push_back(std::move(device));
   std::ranges::reverse(names);
-  return [this, names = std::move(names)](const rules::Condition::Limit& limit,
-                                          const Tags& tags) -> const SqlValue* {
+  auto find = [this, names = std::move(names)](const rules::Condition::Limit& limit,
+                                               const Tags& tags) -> const SqlValue* {
     const auto column = columns_.find({limit.table, limit.column});
     if (column == columns_.end()) return nullptr;
     for (const std::string_view device_name : names) {
@@ -85,6 +89,16 @@ rules::Condition::FindLimit LimitTables::for_device(std::string device) const {
       if (row != column->second.rows.end()) return &row->second;
     }
     return nullptr;
+  };
+  return [this, find = std::move(find), node = std::move(node)](
+             const rules::Condition::Limit& limit, const Tags& tags) {
+    const SqlValue* found = find(limit, tags);
+    if (found != nullptr || lineage_ == nullptr || lineage_->version() == 0) return found;
+    for (const std::string& key :
+         lineage_->all_former({condition_, node, rules::series_key(tags)})) {
+      if (found == nullptr) found = find(limit, rules::tags_of_series(key));
+    }
+    return found;
   };
 }
 

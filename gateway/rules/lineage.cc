@@ -54,8 +54,8 @@ void rename_places(const series::Correction& rename, const Tags& earlier, Tags& 
   const auto place_for = [&](const std::string& key) -> std::string& {
     for (std::size_t i = places.size(); i < earlier.size(); ++i)
       places.emplace_back(earlier[i].first, "");
-    const auto found = std::ranges::find(places.begin() + 1, places.end(), key,
-                                         &Tags::value_type::first);
+    const auto found =
+        std::ranges::find(places.begin() + 1, places.end(), key, &Tags::value_type::first);
     return found == places.end() ? places.emplace_back(key, "").second : found->second;
   };
   if (rename.action == series::Correction::Action::rename_stream) {
@@ -124,7 +124,8 @@ template <typename Life>
 bool is_of_rule(const rules::Condition& condition, const Life& life) {
   if (!condition.query) return condition.concerns(life.names.back().places[0].second);
   return std::ranges::any_of(life.names, [&streams = condition.query->streams](const auto& name) {
-    return std::ranges::count(streams, name.places[0].second) + std::ranges::count(streams, "*") > 0;
+    return std::ranges::count(streams, name.places[0].second) + std::ranges::count(streams, "*") >
+           0;
   });
 }
 
@@ -254,7 +255,8 @@ Lineage::Life Lineage::life_of(const Source::Series& series) const {
 }
 
 const Lineage::Name& Lineage::Life::at(UtcMicros time) const {
-  return *std::prev(std::ranges::upper_bound(names.begin() + 1, names.end(), time, {}, &Name::since));
+  return *std::prev(
+      std::ranges::upper_bound(names.begin() + 1, names.end(), time, {}, &Name::since));
 }
 
 void Lineage::find_joins() {
@@ -266,7 +268,8 @@ void Lineage::find_joins() {
   for (Life& life : lives_) {
     for (auto name = life.names.begin(); name != life.names.end(); ++name) {
       const UtcMicros until = name + 1 == life.names.end() ? kPresent : (name + 1)->since;
-      std::vector<Holder>& others = holders[life.node + tags_json(tags_in_places(name->places, true))];
+      std::vector<Holder>& others =
+          holders[life.node + tags_json(tags_in_places(name->places, true))];
       for (const Holder& other : others | std::views::take(16)) {
         const UtcMicros end = std::min(until, other.until);
         if (std::max(name->since, other.since) >= end) continue;
@@ -388,7 +391,8 @@ Lineage::Watched Lineage::watched(const rules::Condition& condition, const Life&
   }
   Watched found;
   for (std::size_t i = 0; i < fields.size(); ++i) {
-    if (const auto subject = condition.subject_of(stream, fields[i])) found.emplace_back(i, *subject);
+    if (const auto subject = condition.subject_of(stream, fields[i]))
+      found.emplace_back(i, *subject);
   }
   return found;
 }
@@ -407,9 +411,10 @@ std::vector<Lineage::Move> Lineage::moves(const Conditions& rule, UtcMicros sinc
     const Tags to = tags_in_places(life.names.back().places, with_stream);
     Move move{life.node, rules::series_key(from), rules::series_key(to)};
     // The rule combines the series with one of another stream that has the same tags.
-    const bool is_paired = !with_stream && std::ranges::any_of(rule.after.comparisons, [&](auto& each) {
-      return std::ranges::count(after, each.subject, &Watched::value_type::second) == 0;
-    });
+    const bool is_paired =
+        !with_stream && std::ranges::any_of(rule.after.comparisons, [&](auto& each) {
+          return std::ranges::count(after, each.subject, &Watched::value_type::second) == 0;
+        });
     if (life.parted_at > since || (is_query && from.size() != to.size()))
       move.kind = Move::Kind::tangled;
     if (before != after || (is_paired && from != to)) move.kind = Move::Kind::selected;
@@ -418,7 +423,8 @@ std::vector<Lineage::Move> Lineage::moves(const Conditions& rule, UtcMicros sinc
     all.push_back(std::move(move));
   }
   for (Move& each : all) {
-    if (targets.at({each.node, each.from}).size() > 1 || sources.at({each.node, each.to}).size() > 1)
+    if (targets.at({each.node, each.from}).size() > 1 ||
+        sources.at({each.node, each.to}).size() > 1)
       each.kind = std::max(each.kind, Move::Kind::tangled);
   }
   std::erase_if(all, [](const Move& each) {

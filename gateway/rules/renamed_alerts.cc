@@ -93,10 +93,11 @@ bool silence_selects(const rules::Silence& silence, const rules::Silence::Target
   if (silence.tags.empty() || silence.time >= lineage.time()) return silence.selects(target);
   const std::string own = rules::series_key(silence.tags);
   return silence.selects({target.rule, target.node, target.device, own}) &&
-         std::ranges::any_of(lineage.former({condition, target.node, target.series}, silence.time),
-                             [&](const std::string& key) {
-                               return silence.selects({target.rule, target.node, target.device, key});
-                             });
+         std::ranges::any_of(
+             lineage.former({condition, target.node, target.series}, silence.time),
+             [&](const std::string& key) {
+               return silence.selects({target.rule, target.node, target.device, key});
+             });
 }
 
 Tags present_tags(const rules::Silence& silence, const ManagedRule* rule, const Lineage& lineage) {
@@ -169,12 +170,14 @@ std::string AlertNames::series_of(const fleet::AlertKey& row) const {
   return found == series_.end() ? key_and_time(row.series).first : found->second;
 }
 
-std::string AlertNames::row_of(const fleet::AlertKey& present,
-                               const rules::Condition& condition) const {
+std::string AlertNames::row_of(const fleet::AlertKey& present, const rules::Condition& condition,
+                               const rules::AlertState& state) const {
   if (lineage_ == nullptr) return present.series;
   if (const auto found = rows_.find(present); found != rows_.end()) return found->second;
+  // Most series have no episode, get no row, and are not worth a search.
   if (!series_.contains(present) &&
-      !lineage_->depends_on_time({condition, present.node, present.series}))
+      (state.episode.count == 0 ||
+       !lineage_->depends_on_time({condition, present.node, present.series})))
     return present.series;
   return (present.series.empty() ? "{}" : present.series) + "@" + std::to_string(lineage_->time());
 }

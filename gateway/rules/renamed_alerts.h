@@ -19,7 +19,8 @@ struct ManagedRule;
 using PresentKeys = std::function<Lineage::Keys(const std::string& key)>;
 
 // Gives the values of a map their present keys. Where keys meet, a firing series wins.
-rules::SeriesStates with_present_keys(const rules::SeriesStates& states, const PresentKeys& present);
+rules::SeriesStates with_present_keys(const rules::SeriesStates& states,
+                                      const PresentKeys& present);
 // Moves all that `old` knows to `fresh`, a new engine whose condition has the present names. Where
 // keys meet, the earlier of two episodes goes on, or else the series with the newer values.
 void move_series(const rules::Engine& old, const PresentKeys& present, rules::Engine& fresh);
@@ -48,7 +49,8 @@ class AlertNames {
   // Returns the present key of a row's series.
   std::string series_of(const fleet::AlertKey& row) const;
   // Returns the `series` of the row that a present series has, or will get.
-  std::string row_of(const fleet::AlertKey& present, const rules::Condition& condition) const;
+  std::string row_of(const fleet::AlertKey& present, const rules::Condition& condition,
+                     const rules::AlertState& state) const;
   // Returns the rows of the last update() under the present keys.
   fleet::NotifiedAlerts by_present_keys(const fleet::NotifiedAlerts& rows) const;
 

@@ -7,6 +7,7 @@
 #include "common/base/text/text.h"
 #include "common/rules/condition.h"
 #include "gateway/manage/plan_endpoints.h"
+#include "gateway/rules/alerts.h"
 #include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
@@ -80,8 +81,36 @@ rules::Silence selection_in(Body& body, const series::Replacements& devices) {
   return silence;
 }
 
-Result<json> post_silence(const Context& context, const PlanWriter& plan,
-                          const http::Request& request) {
+// Ends the silences in force that have the selection since a rename. Saves one that has only had it
+// before a rename under its present tags. With `of_kind`, the selection is about to be saved, and
+// replaces only its own kind. Returns how many have ended.
+Result<std::size_t> end_renamed(Context& context, const PlanWriter& plan,
+                                const rules::Silence& selection, bool of_kind) {
+  if (selection.tags.empty()) return 0;
+  DUNLIN_ASSIGN(const auto all, fleet::read_silences(context.config().database.data_dir));
+  const series::Replacements devices = api::replacements_of(context.log_path());
+  std::size_t ended = 0;
+  std::vector<rules::Silence> displaced;
+  for (const rules::Silence& each : all) {
+    if (each.rule != selection.rule || each.device != selection.device ||
+        (!each.acknowledges && each.until <= plan.now))
+      continue;
+    const Tags tags = context.find<Alerts>()->present_tags_of(each);
+    if (tags == each.tags) continue;
+    if (each.tags == selection.tags && of_kind && each.acknowledges == selection.acknowledges)
+      displaced.emplace_back(each).tags = tags;
+    if (tags != selection.tags || (of_kind && (each.acknowledges || selection.acknowledges)))
+      continue;
+    const Result<std::size_t> rows = plan.end_silences(each, devices.former_names(each.device));
+    if (!rows.ok() && rows.error().code != Errc::not_found) return rows.error();
+    ended += rows.value_or(0);
+  }
+  for (const rules::Silence& each : displaced)
+    DUNLIN_TRY((PlanWriter{plan.tables, each.requested_by, plan.now}.put_silence(each)));
+  return ended;
+}
+
+Result<json> post_silence(Context& context, const PlanWriter& plan, const http::Request& request) {
   Body body(request);
   rules::Silence silence = selection_in(body, api::replacements_of(context.log_path()));
   silence.acknowledges = request.path == "/v1/acknowledgements";
@@ -92,19 +121,21 @@ Result<json> post_silence(const Context& context, const PlanWriter& plan,
     body.require(silence.until > plan.now, "say in \"seconds\" how long the silence lasts");
   }
   DUNLIN_TRY(body.check());
+  DUNLIN_TRY(end_renamed(context, plan, silence, true));
   DUNLIN_TRY(plan.put_silence(silence));
   return silence.acknowledges ? json::object() : json{{"expires", silence.until}};
 }
 
-Result<json> end_silences(const Context& context, const PlanWriter& plan,
-                          const http::Request& request) {
+Result<json> end_silences(Context& context, const PlanWriter& plan, const http::Request& request) {
   Body body(request);
   const series::Replacements devices = api::replacements_of(context.log_path());
   const rules::Silence selection = selection_in(body, devices);
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const std::size_t ended,
-                plan.end_silences(selection, devices.former_names(selection.device)));
-  return json{{"ended", ended}};
+  DUNLIN_ASSIGN(const std::size_t renamed, end_renamed(context, plan, selection, false));
+  const Result<std::size_t> ended =
+      plan.end_silences(selection, devices.former_names(selection.device));
+  if (!ended.ok() && (renamed == 0 || ended.error().code != Errc::not_found)) return ended.error();
+  return json{{"ended", renamed + ended.value_or(0)}};
 }
 
 }  // namespace
@@ -113,9 +144,9 @@ void add_rule_endpoints(Context& context) {
   add_plan_route(context, "PUT", "/v1/rules/*", std::bind_front(put_rule, std::cref(context)));
   add_plan_route(context, "DELETE", "/v1/rules/*", delete_rule);
   for (const char* const path : {"/v1/silences", "/v1/acknowledgements"})
-    add_plan_route(context, "POST", path, std::bind_front(post_silence, std::cref(context)));
+    add_plan_route(context, "POST", path, std::bind_front(post_silence, std::ref(context)));
   add_plan_route(context, "POST", "/v1/silences/end",
-                 std::bind_front(end_silences, std::cref(context)));
+                 std::bind_front(end_silences, std::ref(context)));
 }
 
 }  // namespace dunlin::gateway

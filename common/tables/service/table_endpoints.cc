@@ -56,6 +56,7 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
   if (out.writes && request.parameter("write") == "false")
     return Error{Errc::invalid_argument, "only a statement that reads may run here", "writes"};
   out.dry_run = request.parameter("dry_run").value_or("false") != "false";
+  out.confirm = request.parameter("confirm") == "true";
   out.reason = request.parameter("reason").value_or("");
   std::optional<UtcMicros> from, to;
   for (const auto& [name, value] : body.items()) {

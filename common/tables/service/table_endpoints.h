@@ -23,6 +23,7 @@ struct SqlRequest {
   bool dry_run = false;
   std::size_t wait_gateways = 0;
   std::string reason = {};  // of a correction of readings
+  bool confirm = false;     // a rename may change alerts
 };
 Result<SqlRequest> read_sql_request(const http::Request& request);
 // Runs a write for a user, whose right to write the caller has checked.

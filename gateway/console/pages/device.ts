@@ -1,7 +1,7 @@
 // A device: its problems and facts, and tabs for its sensors, settings and commands.
 import { request, send, session } from "../api";
 import { hasCells, hasClasses, loadGroups } from "../device_groups";
-import { ask, field, hyphenate, notify } from "../dialog";
+import { ask, confirmingPost, field, hyphenate, notify } from "../dialog";
 import { Child, badge, button, fill, h, muted, pencil, placeholder, update } from "../dom";
 import { CONDITIONS, Status, isAlone, members, nameOf, status } from "../fleet";
 import { SECOND, count, duration, moment, number } from "../format";
@@ -111,7 +111,7 @@ function rename(node: string) {
       "No other device can get the former name."),
     async submit() {
       if (name.value === former) return;
-      await send("POST", "v1/names", { node, name: name.value });
+      await confirmingPost("v1/names")({ node, name: name.value });
       notify(`${former} is now ${name.value}.`);
     },
   });

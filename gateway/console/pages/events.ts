@@ -1,6 +1,6 @@
 // The Events page: one timeline of who changed what and what happened.
 import { Rows, records, request, send, session } from "../api";
-import { ask, field, notify, select } from "../dialog";
+import { ask, confirmingPost, field, notify, select } from "../dialog";
 import { button, fill, h, heading, muted, placeholder, update } from "../dom";
 import { isAlone, members, nameOf } from "../fleet";
 import { SECOND, count, number } from "../format";
@@ -38,7 +38,7 @@ function askToUndo({ id, description, readings }: Correction, onChange: () => un
         h("p", {}, `It affected ${count(readings, "reading")} when it was made.`),
       field("Reason (optional)", reason)],
     submit: async () => {
-      await send("POST", "v1/corrections/undo", { id, reason: reason.value });
+      await confirmingPost("v1/corrections/undo")({ id, reason: reason.value });
       notify("The correction is undone.");
       onChange();
     },

@@ -120,7 +120,9 @@ export function query(page: Page) {
       title: "Run this statement?", action: "Run the statement", danger: true,
       body: preview ? effectOf(preview) : h("p", {}, "This statement has no dry run."),
       async submit() {
-        const written = await send<Written>("POST", "v1/sql", { sql: text });
+        // The dialog has shown the warning of a rename that may change alerts.
+        const path = preview?.correction?.warning ? "v1/sql?confirm=true" : "v1/sql";
+        const written = await send<Written>("POST", path, { sql: text });
         update(outcome, `${changesOf(written)} changed`);
         if (written.columns?.length) result.show("", written as Rows);
       },
