@@ -16,6 +16,13 @@ std::string as_identifier(std::string_view name) {
   return quoted + "\"";
 }
 
+Result<std::shared_ptr<const Lineage>> read_present_lineage(const std::string& data_dir) {
+  const std::string log = log_file_in(data_dir);
+  DUNLIN_ASSIGN(const auto corrections, series::CorrectionWatch(log).get());
+  DUNLIN_ASSIGN(Lineage::Source source, Lineage::Source::read(log, *corrections));
+  return std::make_shared<const Lineage>(std::move(source));
+}
+
 }  // namespace
 
 Result<LimitTables::Column> LimitTables::read_column(const std::string& data_dir,
@@ -57,7 +64,10 @@ LimitTables LimitTables::read(const std::string& data_dir, const rules::Conditio
   LimitTables tables;
   if (!condition.has_limits()) return tables;
   tables.condition_ = condition;
-  tables.lineage_ = std::move(lineage);
+  const auto names =
+      lineage != nullptr ? Result(std::move(lineage)) : read_present_lineage(data_dir);
+  if (names.ok()) tables.lineage_ = *names;
+  if (!names.ok()) tables.error_ = names.error().context;
   Result<series::Replacements> devices = series::Replacements::beside(log_file_in(data_dir));
   if (devices.ok()) tables.devices_ = *std::move(devices);
   if (!devices.ok()) tables.error_ = devices.error().context;

@@ -16,9 +16,10 @@ class LimitTables {
  public:
   static constexpr std::int64_t kRowsMax = 100'000;
 
-  // Reads tables.db. A table that cannot serve gives no limits, and error() says why.
+  // Reads tables.db. A table that cannot serve gives no limits, and error() says why. Without a
+  // `lineage`, reads one.
   static LimitTables read(const std::string& data_dir, const rules::Condition& condition,
-                          std::shared_ptr<const Lineage> lineage);
+                          std::shared_ptr<const Lineage> lineage = {});
 
   // Returns the lookup for the series of one device, whose id is `node` if that is known. This
   // object must outlive it.

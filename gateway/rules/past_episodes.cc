@@ -214,12 +214,7 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
   if (is_query) return present_alerts(reader, rule, request, wording);
   DUNLIN_ASSIGN(const auto corrections, series::CorrectionWatch(log_file_in(data_dir_)).get());
   DUNLIN_ASSIGN(const rules::Condition condition, present_condition(rule.condition, *corrections));
-  DUNLIN_ASSIGN(
-      Lineage::Source renamed,
-      Lineage::Source::read(log_file_in(data_dir_),
-                            condition.has_limits() ? *corrections : series::Corrections()));
-  const LimitTables limits =
-      LimitTables::read(data_dir_, condition, std::make_shared<const Lineage>(std::move(renamed)));
+  const LimitTables limits = LimitTables::read(data_dir_, condition);
   if (!limits.error().empty()) return {Errc::invalid_argument, limits.error()};
   rules::Selection selection{.condition = condition, .nodes = rule.nodes, .time_max = kTestTimeMax};
   const UtcMicros now = utc_now();
