@@ -1,4 +1,5 @@
 """Tests that a rename sends no message, and keeps each alert's start, silence and acknowledgement."""
+# check: medium
 import json
 
 import pytest
@@ -84,7 +85,7 @@ def test_alerts_outlast_renames_and_their_undo(rig, fleet):
     gate.sql("CREATE TABLE highest(unit TEXT PRIMARY KEY, t REAL)")
     gate.sql("INSERT INTO highest VALUES ('left', -12)")
     site.add(fire="*.fire == true", warm="cold.t > -12", one="cold.t{unit=left} > -12", door="door.open == true",
-             limit="cold.t > limit(highest.t)", formula="cold.t + 1 > -12 every 1s")
+             limit="cold.t > limit(highest.t)", formula="every 1s cold.t + 1 > -12")
     gate.dunlin("rule", "silence", "door", "--tag", "unit=back", "--for", "1h")
     sent = ["fire firing top", *(f"{rule} firing left" for rule in ("warm", "one", "limit", "formula"))]
     site.hears(*sent)
