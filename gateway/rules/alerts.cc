@@ -214,13 +214,16 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
     if (rules_changed && !rule.condition.ok() && warnings_.pass("rule " + name, now))
       telemetry::warn("rule_broken", {{"rule", name}, {"error", rule.condition.error().context}});
   }
+  names_.update(manager_.rules(), manager_.lineage(), notified_);
   follow_backlogs();
   if (std::exchange(connects_, report.broker.connects) != report.broker.connects)
     connected_at_ = now;
   const Duration wait = !report.broker.configured ? Duration()
                         : connects_ == 0          ? kAwaitBroker
                                                   : kLearnFirst;
-  if (table_wait_.lasts(report) || now < connected_at_ + wait) return recorded;
+  // Readings, rows and metadata may already have names that the rules have yet to follow.
+  if (table_wait_.lasts(report) || now < connected_at_ + wait || manager_.lacks_rename())
+    return recorded;
   for (auto& [name, notifier] : notifiers_)
     notifier.offer(notifications_for(name), rank_in(report, name), now);
   offered_at_ = now;
@@ -230,6 +233,11 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
 }
 
 void Alerts::reread_wording() {
+  const std::size_t renames = manager_.lineage()->version();
+  if (std::exchange(worded_renames_, renames) != renames) {
+    metadata_changed_ = true;
+    worded_episodes_ = 0;
+  }
   if (metadata_changed_) {
     last_wording_ = wording_.read_metadata();
     metadata_changed_ = !last_wording_.ok();
@@ -284,6 +292,7 @@ Result<void> Alerts::reread_notified(Instant now) {
       notifiers_.at(key.channel).hear_of_other(key, alert, now);
   }
   notified_ = std::move(fresh);
+  manager_.note_notified(notified_);
   return {};
 }
 
@@ -324,7 +333,8 @@ Result<void> Alerts::prune() {
       const Result<NodeId> node = NodeId::from_string(key.node);
       const auto& instances = rule->second.instances;
       const auto instance = node.ok() ? instances.find(*node) : instances.end();
-      if (instance == instances.end() || instance->second.series.contains(key.series)) continue;
+      if (instance == instances.end() || instance->second.series.contains(names_.series_of(key)))
+        continue;
     }
     ended.emplace_back(notified.recorded, key);
   }
@@ -339,11 +349,24 @@ Result<void> Alerts::prune() {
   return {};
 }
 
+bool Alerts::selects(const rules::Silence& silence, const Watched& watched) const {
+  return silence_selects(
+      silence,
+      {watched.rule.name(), watched.node.to_string(), watched.instance.device, watched.series},
+      *watched.rule.condition, *manager_.lineage());
+}
+
+Tags Alerts::present_tags_of(const rules::Silence& silence) {
+  const std::lock_guard lock(work_mutex_);
+  if (manager_.lacks_rename()) (void)manager_.update(true);  // the next pass reports an error
+  const auto rule = manager_.rules().find(silence.rule);
+  return present_tags(silence, rule == manager_.rules().end() ? nullptr : &rule->second,
+                      *manager_.lineage());
+}
+
 const rules::Silence* Alerts::silence_of(const Watched& watched, UtcMicros time) const {
   const auto found = std::ranges::find_if(silences_, [&](const rules::Silence& each) {
-    return !each.acknowledges && each.until > time &&
-           each.selects({watched.rule.name(), watched.node.to_string(), watched.instance.device,
-                         watched.series});
+    return !each.acknowledges && each.until > time && selects(each, watched);
   });
   return found == silences_.end() ? nullptr : &*found;
 }
@@ -355,22 +378,25 @@ const rules::Silence* Alerts::acknowledgement_of(const Watched& watched,
       episode.began == 0 ? episode.id : episode.began + watched.rule.condition->hold.count();
   const auto found = std::ranges::find_if(silences_, [&](const rules::Silence& each) {
     return each.acknowledges && each.time >= std::max(fired, watched.rule.row.time) &&
-           each.selects({watched.rule.name(), watched.node.to_string(), watched.instance.device,
-                         watched.series});
+           selects(each, watched);
   });
   return found == silences_.end() ? nullptr : &*found;
 }
 
-bool Alerts::is_corrected(const Watched& watched, const rules::Alert& notified) const {
+bool Alerts::is_corrected(const Watched& watched, const rules::Alert& notified,
+                          bool with_renames) const {
   return watched.instance.knows_stored &&
          manager_.is_corrected(*watched.rule.condition, watched.node, watched.series,
-                               notified.episode.began);
+                               notified.episode.began, with_renames);
 }
 
 std::optional<rules::Alert> Alerts::due_alert(const Watched& watched,
                                               const rules::AlertState& state,
                                               const rules::Alert* notified, Duration repeat) const {
   const AlertInstance& instance = watched.instance;
+  std::optional<rules::Alert> continued;
+  if (notified != nullptr && instance.taken_over && notified->evaluator != instance.evaluator)
+    notified = &continued.emplace(taken_over(*notified));
   if (notified != nullptr && !instance.heard && contradicts(instance, state, *notified)) return {};
   const UtcMicros now = manager_.nodes().now.utc;
   const bool was_firing = notified != nullptr && notified->state == rules::State::firing;
@@ -418,7 +444,7 @@ bool Alerts::is_forgotten(const Watched& watched, const rules::Alert& notified) 
   // After a rename, the names in the condition may mean other series.
   const bool is_selected =
       watched.rule.query || watched.rule.condition->selects(rules::tags_of_series(watched.series));
-  if (!is_selected || is_corrected(watched, notified)) return true;
+  if (!is_selected || is_corrected(watched, notified, true)) return true;
   // This gateway may have started after the last reading of the series, so it waits.
   const Moment& now = manager_.nodes().now;
   return now.mono >= connected_at_ + kHearSeriesWithin && notified.recorded < now.utc - kUtcDay;
@@ -467,19 +493,21 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
         parsed->second.hours = rules::hours_of(alert.condition);
       }
     }
-    const Wording::Series named{parsed->second, key.node, device, key.series};
-    const Subject subject{options_.fleet,
-                          key.rule,
-                          key.node,
-                          device,
-                          key.series,
-                          wording_.sensor(named),
-                          wording_.reading(named, alert.value),
-                          wording_.summary(named, alert.value, Wording::tense_of(alert, notified)),
-                          alert.state == rules::State::withdrawn && wording_.is_retired(named),
-                          alert.state == rules::State::ok && parsed->second.hours &&
-                              (parsed->second.query || !parsed->second.is_missing()) &&
-                              !parsed->second.hours->includes(alert.episode.ended)};
+    const std::string series = names_.series_of(key);
+    const Wording::Series named{parsed->second, key.node, device, series};
+    Subject subject{options_.fleet,
+                    key.rule,
+                    key.node,
+                    device,
+                    series,
+                    wording_.sensor(named),
+                    wording_.reading(named, alert.value),
+                    wording_.summary(named, alert.value, Wording::tense_of(alert, notified)),
+                    alert.state == rules::State::withdrawn && wording_.is_retired(named),
+                    alert.state == rules::State::ok && parsed->second.hours &&
+                        (parsed->second.query || !parsed->second.is_missing()) &&
+                        !parsed->second.hours->includes(alert.episode.ended)};
+    subject.row = key.series;
     notifications[key] = {alert, message_of(subject, alert, notified, notifier.channel().audience)};
   };
   const auto notifies = [&](const ManagedRule& rule) {
@@ -499,6 +527,7 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
       bool refused = false;
       for (const auto& [series, alert_state] : each.series) {
         key.series = series;
+        key.series = names_.row_of(key, *rule.condition, alert_state.episode.count != 0);
         const auto found = notified_.find(key);
         const rules::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
         const Watched watched{rule, node, each, series};
@@ -531,8 +560,9 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
     const bool in_force = rule != manager_.rules().end() && notifies(rule->second);
     if (in_force && rule->second.instances.contains(*node)) {
       const AlertInstance& each = rule->second.instances.at(*node);
-      if (!each.series.contains(key.series) &&
-          is_forgotten({rule->second, *node, each, key.series}, notified)) {
+      const std::string series = names_.series_of(key);
+      if (!each.series.contains(series) &&
+          is_forgotten({rule->second, *node, each, series}, notified)) {
         add(key, each.device, *alert, &notified);
         notifications[key].is_certain = notified.condition == rule->second.condition_text();
       }
@@ -708,8 +738,11 @@ SqlValues Alerts::row_of(const ManagedRule& rule) const {
     problems += (problems.empty() ? "" : "\n") + query::printable(problem);
   for (const rules::Silence& each : silences_) {
     const bool of_rule = each.rule == row.rule.name || each.rule == rules::Silence::kAllRules;
-    if (each.acknowledges ? acknowledgements.contains(&each) : of_rule && each.until > now)
-      silences += (silences.empty() ? "" : "\n") + query::printable(each.describe());
+    if (each.acknowledges ? !acknowledgements.contains(&each) : !of_rule || each.until <= now)
+      continue;
+    rules::Silence shown = each;
+    shown.tags = present_tags(each, &rule, *manager_.lineage());
+    silences += (silences.empty() ? "" : "\n") + query::printable(shown.describe());
   }
   return {row.rule.name,
           row.rule.condition,

@@ -46,6 +46,8 @@ class Alerts {
     const std::lock_guard lock(work_mutex_);
     for (const auto& [name, rule] : manager_.rules()) read(rule);
   }
+  // Returns the tags by which people now know what a silence selects. Any thread may call it.
+  Tags present_tags_of(const rules::Silence& silence);
   // Only the callback of read_rules() may use the result.
   const Wording& wording() const { return wording_; }
 
@@ -83,11 +85,13 @@ class Alerts {
   // the end of each alert that it knows, but of no episode from before its time.
   bool suits_default(const Watched& watched, const std::string& channel, const rules::Alert& alert,
                      const rules::Alert* notified) const;
+  bool selects(const rules::Silence& silence, const Watched& watched) const;
   // Returns whether the evaluator has forgotten a series whose last message was `notified`.
   bool is_forgotten(const Watched& watched, const rules::Alert& notified) const;
   // Returns whether the evaluator has tested the stored series again after a correction that may
-  // have voided the episode of `notified`.
-  bool is_corrected(const Watched& watched, const rules::Alert& notified) const;
+  // have voided the episode of `notified`. See RuleManager::is_corrected().
+  bool is_corrected(const Watched& watched, const rules::Alert& notified,
+                    bool with_renames = false) const;
   // These functions return the silence that lasts beyond a time, or the acknowledgement of an
   // episode, or null.
   const rules::Silence* silence_of(const Watched& watched, UtcMicros time) const;
@@ -127,6 +131,8 @@ class Alerts {
   std::map<std::string, Notifier> notifiers_;  // by channel
   fleet::NotifiedAlerts notified_;             // the last delivered alerts, including `unrecorded_`
   fleet::NotifiedAlerts unrecorded_;           // delivered alerts that are not in the table yet
+  AlertNames names_;                           // of the rows of `notified_`
+  std::size_t worded_renames_ = 0;             // the Lineage::version() of the metadata
   std::vector<rules::Silence> silences_;
   ProblemAlerts problem_alerts_;
   std::map<std::pair<std::string, NodeId>, Instant> unconfirmed_since_;  // by rule and device

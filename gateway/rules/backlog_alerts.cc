@@ -61,7 +61,17 @@ void Alerts::follow_backlogs() {
     return std::ranges::any_of(rule.channels,
                                [this](const auto& each) { return notifiers_.contains(each); });
   };
-  backlogs_.update(manager_.rules(), notifies, manager_.nodes(), notified_);
+  backlogs_.update(manager_.rules(), notifies, manager_.nodes(), names_.by_present_keys(notified_));
+  // A search may be older than a rename.
+  if (const Lineage& lineage = *manager_.lineage(); lineage.version() != 0) {
+    backlogs_.rename([&](const Backlogs::Key& key) {
+      const auto rule = manager_.rules().find(key.rule);
+      if (rule == manager_.rules().end() || !rule->second.condition.ok()) return key.series;
+      return lineage
+          .present({*rule->second.condition, key.node.to_string(), key.series}, lineage.time())
+          .front();
+    });
+  }
   backlogs_.forget_if([this](const Backlogs::Key& key, const Backlogs::Found&) {
     bool is_owed = false;
     visit_backlog(key, [&](const Watched& watched) {
@@ -78,7 +88,13 @@ void Alerts::add_backlogs(const std::string& channel,
     const Backlogs::Key& key = entry.first;
     // The present state goes first. While the channel knows that the rule fires, the state `ok`
     // would contradict that.
-    const fleet::AlertKey present{channel, key.rule, key.node.to_string(), key.series};
+    const auto rule = manager_.rules().find(key.rule);
+    if (rule == manager_.rules().end() || !rule->second.condition.ok()) continue;
+    const auto row_of = [&](fleet::AlertKey named) {
+      named.series = names_.row_of(named, *rule->second.condition);
+      return named;
+    };
+    const fleet::AlertKey present = row_of({channel, key.rule, key.node.to_string(), key.series});
     const auto last = notified_.find(present);
     if (!backlogs_.is_settled(key, manager_.nodes().now.mono) || notifications.contains(present) ||
         (last != notified_.end() && last->second.state == rules::State::firing))
@@ -103,7 +119,7 @@ void Alerts::add_backlogs(const std::string& channel,
                             .reading = wording_.reading(named, alert.value),
                             .summary = wording_.summary(named, alert.value, Wording::Tense::fired) +
                                        backlog_sentence(episodes)};
-      notifications[Backlogs::alert_key(key, channel)] = {
+      notifications[row_of(Backlogs::alert_key(key, channel))] = {
           alert, message_of(subject, alert, nullptr, notifiers_.at(channel).channel().audience)};
     });
   }

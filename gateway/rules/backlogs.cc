@@ -113,6 +113,18 @@ fleet::AlertKey Backlogs::alert_key(const Key& key, const std::string& channel) 
   return {channel, key.rule, key.node.to_string(), rules::series_key(tags)};
 }
 
+std::string Backlogs::series_in(const std::string& series) {
+  if (!series.contains(kLateTag)) return series;
+  Tags tags = rules::tags_of_series(series);
+  std::erase_if(tags, [](const auto& tag) { return tag.first == kLateTag; });
+  return rules::series_key(tags);
+}
+
+void Backlogs::rename(const std::function<std::string(const Key&)>& present) {
+  for (auto& [key, found] : std::exchange(found_, {}))
+    found_.try_emplace({key.rule, key.node, present(key)}, std::move(found));
+}
+
 void Backlogs::hear(const fleet::NotifiedAlerts& notified, UtcMicros now) {
   for (const auto& [key, alert] : notified) {
     Tags tags = key.series.contains(kLateTag) ? rules::tags_of_series(key.series) : Tags();

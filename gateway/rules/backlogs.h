@@ -54,6 +54,10 @@ class Backlogs {
   std::vector<PastEpisode> unheard(const Key& key, const std::string& channel) const;
   // Returns the key under which fleet_alerts has the last message about a backlog of a series.
   static fleet::AlertKey alert_key(const Key& key, const std::string& channel);
+  // Returns the series that the `series` of a key is about, whether or not alert_key() has made it.
+  static std::string series_in(const std::string& series);
+  // Gives the entries of found() the series that `present` returns.
+  void rename(const std::function<std::string(const Key&)>& present);
   // Returns why a backlog of the last hour is untested, or "".
   std::string problem(const std::string& rule) const;
 

@@ -213,8 +213,8 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
   const std::int64_t unnotified =
       std::max<std::int64_t>(alert.episode.count - 1 - (notified ? notified->episode.count : 0), 0);
   const std::string episode =
-      short_hash(subject.rule + "\n" + subject.node + subject.series + "\n" + alert.condition +
-                 "\n" + std::to_string(alert.episode.id));
+      short_hash(subject.rule + "\n" + subject.node + subject.row.value_or(subject.series) + "\n" +
+                 alert.condition + "\n" + std::to_string(alert.episode.id));
   const bool same_episode = notified != nullptr && notified->episode.id == alert.episode.id;
   const bool repeat = same_episode && notified->state == rules::State::firing &&
                       alert.state == rules::State::firing;

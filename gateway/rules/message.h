@@ -37,6 +37,8 @@ struct Subject {
   std::string summary = {};  // one sentence; it defaults to one of the sensor and the reading
   bool retired = false;      // the alert is withdrawn because its sensor is retired
   bool off_hours = false;    // the alert has ended with the hours of its rule
+  // Stands for `series` in the ids, which a rename must not change. See AlertNames::row_of().
+  std::optional<std::string> row = {};
 };
 // Where the readers of a channel are.
 struct Audience {

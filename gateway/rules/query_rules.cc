@@ -10,6 +10,7 @@
 #include "common/query/sql/time_rewrite.h"
 #include "common/series/snapshot.h"
 #include "gateway/formulas/condition.h"
+#include "gateway/rules/renamed_alerts.h"
 #include "gateway/rules/rule_manager.h"
 #include "gateway/rules/saved_condition.h"
 
@@ -84,6 +85,13 @@ struct AlertRow {
   }
 };
 
+// Returns what tells a Lineage that keys are those of a query on these streams.
+rules::Condition query_on(std::vector<std::string> streams) {
+  rules::Condition condition;
+  condition.query = {"", std::move(streams)};
+  return condition;
+}
+
 template <typename Value>
 bool has_arrived(const std::future<Value>& future) {
   return future.valid() && future.wait_for(Duration()) == std::future_status::ready;
@@ -148,7 +156,11 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& cond
       nodes.insert({{log.node, node}, {log.name, node}});
       rows.names[node] = log.name;
       for (const series::DeviceName& former : log.names) nodes.emplace(former.name, node);
+      if (log.names.empty()) continue;
+      rows.renamed_at[node] = log.names.back().since;
+      rows.renamed_at[kNoDevice] = std::max(rows.renamed_at[kNoDevice], log.names.back().since);
     }
+    rows.names_version = Lineage::version_of(snapshot.catalog->corrections());
     return {};
   };
   const auto read_streams = [&](series::Snapshot& snapshot) -> Result<void> {
@@ -157,6 +169,13 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& cond
       rows.streams.push_back(found == snapshot.catalog->tables().end() ? name
                                                                        : found->second.declared);
     }
+    const auto is_renamed = [&](const series::Catalog::Log& log) {
+      const Result<NodeId> node = NodeId::from_string(log.node);
+      return node.ok() && rows.names.contains(*node) && rows.names.at(*node) != log.name;
+    };
+    if (rows.names_version != Lineage::version_of(snapshot.catalog->corrections()) ||
+        std::ranges::any_of(snapshot.catalog->logs(), is_renamed))
+      rows.names_version.reset();
     const auto is_read = [&](const std::string& name) {
       return std::ranges::count(rows.streams, name) > 0;
     };
@@ -197,6 +216,34 @@ void QueryRules::retire(Hosted& hosted) {
   hosted.stop.request_stop();
   if (hosted.running.valid()) stopped_.push_back(std::move(hosted.running));
   removed_ = true;
+}
+
+void QueryRules::move_all(
+    Hosted& hosted, UtcMicros now,
+    const std::function<Lineage::Keys(const NodeId&, const std::string&)>& present) {
+  for (const auto& [node, old] : std::exchange(hosted.engines, {}))
+    move_series(old, std::bind_front(present, node), engine_of(hosted, node, now));
+  removed_ = true;
+}
+
+void QueryRules::follow(std::shared_ptr<const Lineage> lineage, UtcMicros now) {
+  const auto before = std::exchange(lineage_, std::move(lineage));
+  if (before->version() == lineage_->version()) return;
+  for (auto& [name, hosted] : hosted_) {
+    const rules::Condition query = query_on(hosted.streams);
+    move_all(hosted, now, [&](const NodeId& node, const std::string& key) {
+      return lineage_->present({query, node.to_string(), key}, before->time());
+    });
+  }
+}
+
+std::string QueryRules::key_in(const AlertRows& rows, const AlertRows::Id& id,
+                               const Lineage::Keys& keys) {
+  const auto has = [&](const std::string& key) {
+    return rows.values.contains({id.first, key}) || rows.stale.contains({id.first, key});
+  };
+  const auto found = std::ranges::find_if(keys, has);
+  return found != keys.end() ? *found : has(id.second) ? id.second : keys.front();
 }
 
 // The engine tests the text of a row's values, or kNoRow. A stale row has no value at all.
@@ -340,7 +387,26 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
   hosted.rests_until = hosted.started + 4 * run.took;
   hosted.failure = run.rows.ok() ? std::nullopt : std::optional(run.rows.error());
   if (hosted.failure) return;
-  hosted.has_run = true;
+  if (run.rows->names_version != lineage_->version()) {
+    hosted.time = 0;  // runs the query again
+    return;
+  }
+  const rules::Condition query = query_on(run.rows->streams);
+  // The saved engines may be older than a rename.
+  const bool had_run = std::exchange(hosted.has_run, true);
+  if (!had_run && lineage_->version() != 0) {
+    move_all(hosted, hosted.time, [&](const NodeId& node, const std::string& key) {
+      const Lineage::Keys keys =
+          lineage_->present({query, node.to_string(), key}, lineage_->time());
+      return Lineage::Keys{key_in(*run.rows, {node, key}, keys)};
+    });
+  }
+  const auto renamed_before = std::exchange(hosted.renamed_at, run.rows->renamed_at);
+  std::set<AlertRows::Id> notified;
+  for (const AlertRows::Id& id : run.notified)
+    notified.emplace(id.first, key_in(*run.rows, id,
+                                      AlertNames::present_keys(
+                                          *lineage_, {query, id.first.to_string(), id.second})));
   hosted.unmatched = run.rows->unmatched;
   hosted.all_stale = run.rows->all_stale;
   hosted.holds_back = false;
@@ -355,7 +421,7 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
     if (rule.selects(node)) engine_of(hosted, node, hosted.time);
   }
   // Test each alert that the rows, an engine or a channel knows.
-  std::set<AlertRows::Id> ids = run.notified, active;
+  std::set<AlertRows::Id> ids = notified, active;
   for (const auto& [id, values] : run.rows->values) ids.insert(id);
   for (auto& [node, engine] : hosted.engines) {
     for (auto& [key, series] : engine.series()) {
@@ -379,12 +445,17 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
     const bool fires = known != engine.series().end() && known->second.firing();
     // A row that a correction has taken away or renamed does not show that all is well again.
     const UtcMicros met_at = known == engine.series().end() ? 0 : known->second.alert.last_met_at;
-    const bool is_void = !is_met && (recounted || run.rows->corrected_at > met_at);
+    const auto renamed = hosted.renamed_at.find(node);
+    const bool is_renamed =
+        renamed != hosted.renamed_at.end() &&
+        (renamed->second > met_at || (had_run && (!renamed_before.contains(node) ||
+                                                  renamed_before.at(node) != renamed->second)));
+    const bool is_void = !is_met && (recounted || is_renamed || run.rows->corrected_at > met_at);
     const bool is_late = node == kNoDevice
                              ? run.incomplete
                              : run.silent.contains(node) || run.behind.contains(node) ||
                                    (run.in_doubt && node != nodes.self);
-    const bool changes = is_met ? !fires : fires || run.notified.contains(id);
+    const bool changes = is_met ? !fires : fires || notified.contains(id);
     if (is_late && changes) {
       const Instant since = held_before.contains(id) ? held_before.at(id) : nodes.now.mono;
       hosted.held_since[id] = since;

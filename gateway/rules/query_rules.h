@@ -8,6 +8,7 @@
 #include "common/rules/engine.h"
 #include "common/rules/query_rule.h"
 #include "common/rules/state_file.h"
+#include "gateway/rules/lineage.h"
 
 namespace dunlin::gateway {
 
@@ -31,6 +32,9 @@ struct AlertRows {
   // The newest correction of these streams, and a number that changes with each one and each undo.
   UtcMicros corrected_at = 0;
   std::size_t corrections = 0;
+  std::map<NodeId, UtcMicros> renamed_at;  // of devices; kNoDevice has the newest time
+  // The Lineage::version_of() the names in the rows; nothing if they have changed during the run.
+  std::optional<std::size_t> names_version;
 
   // Runs the query of a condition. Has the errors of Reader::query(), and `too_large` for over
   // 1,000 alerts without a device. A formula can be tested `at` a past time.
@@ -50,6 +54,8 @@ class QueryRules {
   // `rules` its instances and problems. New queries take their engines out of `saved`.
   void update(std::map<std::string, ManagedRule>& rules, const node::NodeReport& nodes,
               rules::SavedStates& saved);
+  // Gives the alerts their present names. Call it before update().
+  void follow(std::shared_ptr<const Lineage> lineage, UtcMicros now);
   bool empty() const { return hosted_.empty(); }
   // Returns the most important change since the last call.
   rules::Engine::Change take_change();
@@ -84,10 +90,17 @@ class QueryRules {
     Instant started{}, rests_until{};
     std::stop_source stop = {};
     std::future<Run> running = {};
+    std::map<NodeId, UtcMicros> renamed_at = {};  // of the last run; see AlertRows
   };
 
   Hosted& host(const ManagedRule& rule, rules::SavedStates& saved, UtcMicros now);
   void retire(Hosted& hosted);
+  // Moves the series of all engines to the keys that `present` gives for a node and a key.
+  void move_all(Hosted& hosted, UtcMicros now,
+                const std::function<Lineage::Keys(const NodeId&, const std::string&)>& present);
+  // Returns the present key of an alert, by the rows of a run. `keys` are those that it may have.
+  static std::string key_in(const AlertRows& rows, const AlertRows::Id& id,
+                            const Lineage::Keys& keys);
   void start_due(const std::map<std::string, ManagedRule>& rules, const Moment& now);
   Run run(const std::string& rule, const std::string& condition, bool notifies,
           std::stop_token stop);
@@ -99,7 +112,8 @@ class QueryRules {
   node::MissingReadingsWatch missing_;
   std::map<std::string, Hosted> hosted_;   // by the rule's name
   std::vector<std::future<Run>> stopped_;  // the runs of removed rules, until they have ended
-  bool removed_ = false;                   // an engine is gone since take_change()
+  std::shared_ptr<const Lineage> lineage_ = std::make_shared<const Lineage>();
+  bool removed_ = false;  // an engine is gone since take_change()
 };
 
 }  // namespace dunlin::gateway

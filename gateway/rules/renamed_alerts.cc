@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/text/text.h"
+#include "gateway/rules/backlogs.h"
 #include "gateway/rules/rule_manager.h"
 
 namespace dunlin::gateway {
@@ -20,7 +21,8 @@ std::pair<std::string, UtcMicros> key_and_time(const std::string& series) {
 // Chooses the series of a row among those that its key may mean.
 std::string series_for_row(const ManagedRule& rule, const Lineage& lineage,
                            const fleet::AlertKey& row) {
-  const auto [key, time] = key_and_time(row.series);
+  const auto [marked, time] = key_and_time(row.series);
+  const std::string key = Backlogs::series_in(marked);
   const Lineage::Keys keys = lineage.present({*rule.condition, row.node, key}, time);
   const Result<NodeId> node = NodeId::from_string(row.node);
   const auto instance = node.ok() ? rule.instances.find(*node) : rule.instances.end();
@@ -79,6 +81,25 @@ void move_series(const rules::Engine& old, const PresentKeys& present, rules::En
   CborReader reader(saved);
   if (!fresh.restore(reader).ok()) return fresh.warn(rules::kStateFileLost, old.high_watermark());
   if (fresh.problem() != old.problem()) fresh.warn(old.problem(), old.high_watermark());
+}
+
+void rename_reports(AlertInstance& instance, const PresentKeys& present) {
+  const rules::AlertState whole = instance.series.at("");
+  instance.series = with_present_keys(instance.series, present);
+  instance.series.try_emplace("", rules::AlertState{.condition = whole.condition});
+  instance.problem() = whole.problem;
+}
+
+void take_over(const ManagedRule& before, const ManagedRule& rule, const NodeId& node,
+               rules::SeriesStates& continued) {
+  const auto was = before.instances.find(node), is = rule.instances.find(node);
+  if (was == before.instances.end() || was->second.evaluator != "device" ||
+      is == rule.instances.end() || !is->second.taken_over ||
+      before.condition_text() != rule.condition_text())
+    return;
+  for (const auto& [key, state] : was->second.series) {
+    if (state.state == rules::State::firing) continued[key] = state;
+  }
 }
 
 rules::Alert taken_over(rules::Alert alert) {
@@ -158,11 +179,17 @@ void AlertNames::update(const Rules& rules, std::shared_ptr<const Lineage> linea
     const auto rule = rules.find(row.rule);
     if (rule == rules.end() || !rule->second.condition.ok()) continue;
     fleet::AlertKey key = row;
-    key.series = series_[row] = series_for_row(rule->second, *lineage_, row);
+    key.series = series_for_row(rule->second, *lineage_, row);
+    if (const std::string own = key_and_time(row.series).first; Backlogs::series_in(own) != own)
+      key.series = Backlogs::alert_key({row.rule, kNoDevice, key.series}, row.channel).series;
+    series_[row] = key.series;
     std::string& chosen = rows_.try_emplace(key, row.series).first->second;
     key.series = chosen;
     if (rank(alert) > rank(rows.at(key))) chosen = row.series;
   }
+  present_.clear();
+  for (const auto& [key, series] : rows_)
+    present_[key] = rows.at({key.channel, key.rule, key.node, series});
 }
 
 std::string AlertNames::series_of(const fleet::AlertKey& row) const {
@@ -171,23 +198,15 @@ std::string AlertNames::series_of(const fleet::AlertKey& row) const {
 }
 
 std::string AlertNames::row_of(const fleet::AlertKey& present, const rules::Condition& condition,
-                               const rules::AlertState& state) const {
+                               bool has_episode) const {
   if (lineage_ == nullptr) return present.series;
   if (const auto found = rows_.find(present); found != rows_.end()) return found->second;
   // Most series have no episode, get no row, and are not worth a search.
   if (!series_.contains(present) &&
-      (state.episode.count == 0 ||
-       !lineage_->depends_on_time({condition, present.node, present.series})))
+      (!has_episode ||
+       !lineage_->depends_on_time({condition, present.node, Backlogs::series_in(present.series)})))
     return present.series;
   return (present.series.empty() ? "{}" : present.series) + "@" + std::to_string(lineage_->time());
-}
-
-fleet::NotifiedAlerts AlertNames::by_present_keys(const fleet::NotifiedAlerts& rows) const {
-  if (lineage_ == nullptr) return rows;
-  fleet::NotifiedAlerts present;
-  for (const auto& [key, series] : rows_)
-    present[key] = rows.at({key.channel, key.rule, key.node, series});
-  return present;
 }
 
 }  // namespace dunlin::gateway

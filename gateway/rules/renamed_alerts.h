@@ -13,6 +13,7 @@
 // "Renames").
 namespace dunlin::gateway {
 
+struct AlertInstance;
 struct ManagedRule;
 
 // Returns the present keys of a series.
@@ -25,6 +26,12 @@ rules::SeriesStates with_present_keys(const rules::SeriesStates& states,
 // keys meet, the earlier of two episodes goes on, or else the series with the newer values.
 void move_series(const rules::Engine& old, const PresentKeys& present, rules::Engine& fresh);
 
+// Gives the series that a device has reported by their written names the present ones.
+void rename_reports(AlertInstance& instance, const PresentKeys& present);
+// Adds the episodes that a device had reported to `continued`, if a rename has since moved its rule
+// to the gateways.
+void take_over(const ManagedRule& before, const ManagedRule& rule, const NodeId& node,
+               rules::SeriesStates& continued);
 // Returns an episode that a device has reported as the gateway that takes it over knows it.
 rules::Alert taken_over(rules::Alert alert);
 
@@ -50,14 +57,17 @@ class AlertNames {
   std::string series_of(const fleet::AlertKey& row) const;
   // Returns the `series` of the row that a present series has, or will get.
   std::string row_of(const fleet::AlertKey& present, const rules::Condition& condition,
-                     const rules::AlertState& state) const;
+                     bool has_episode = true) const;
   // Returns the rows of the last update() under the present keys.
-  fleet::NotifiedAlerts by_present_keys(const fleet::NotifiedAlerts& rows) const;
+  const fleet::NotifiedAlerts& by_present_keys(const fleet::NotifiedAlerts& rows) const {
+    return lineage_ == nullptr ? rows : present_;
+  }
 
  private:
   std::shared_ptr<const Lineage> lineage_;  // null without renames
   std::uint64_t checksum_ = 0;
   std::map<fleet::AlertKey, std::string> series_, rows_;  // by row, and by present key
+  fleet::NotifiedAlerts present_;
 };
 
 }  // namespace dunlin::gateway

@@ -53,7 +53,8 @@ ManagedRule managed_rule_of(const fleet::Plan::ScopedRule& row,
 }
 
 // Returns nothing if the rule does not apply to the device. Leaves a gateway's alert state open.
-std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet::Device& device) {
+std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet::Device& device,
+                                         bool is_renamed) {
   const fleet::Rule& rule = managed.row.rule;
   const fleet::Device::Heard* const report = device.heard("rule", rule.name);
   rules::AlertState said = report ? fleet::alert_state_from(report->report) : rules::AlertState();
@@ -65,6 +66,7 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet
   if (is_micro(device)) obstacle = fleet::micro_lacks("rules of its own");
   AlertInstance out{
       .device = device.name, .evaluator = "gateway", .heard = !device.version.empty()};
+  out.taken_over = is_renamed;
   if (runs) {
     out.series = device.series_states(rule);
     out.first_episode = report != nullptr ? report->first_episode : 0;
@@ -72,8 +74,7 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet
   out.series[""] = std::move(said);
   if (device.alerts_refused && out.problem().empty())
     out.problem() = "rules fire for too many series, so Dunlin skips some";
-  if (!managed.condition->is_missing() && !managed.row.series_renamed && obstacle.empty() &&
-      (out.heard || runs))
+  if (!managed.condition->is_missing() && !is_renamed && obstacle.empty() && (out.heard || runs))
     out.evaluator = "device";
   // A gateway knows neither cell nor class of a device that it does not hear, but gets its reports.
   const bool by_report = out.evaluator == "device" && !out.heard && !device.replaced;
@@ -107,6 +108,13 @@ bool may_fire(rules::Engine& engine, const std::string& key) {
   const rules::Series& series = found->second;
   return series.met_since || (series.alert.last_ok_at == 0 &&
                               engine.verdict_of(key, series.values) != rules::Verdict::clear);
+}
+
+bool is_taken_over(const std::map<std::string, ManagedRule>& all, const fleet::AlertKey& key) {
+  const auto rule = all.find(key.rule);
+  const Result<NodeId> node = NodeId::from_string(key.node);
+  return rule != all.end() && node.ok() && rule->second.instances.contains(*node) &&
+         rule->second.instances.at(*node).taken_over;
 }
 
 bool names_table(const rules::Condition& condition, const std::string& table) {
@@ -166,12 +174,17 @@ void RuleManager::note_changed_table(const std::string& table) {
 }
 
 void RuleManager::list_instances(const FleetView& view, const Moment& now) {
-  rules_.clear();
+  const auto before = std::exchange(rules_, {});
   view_version_ = view.version;
   if (replacements_ != view.replacements) note_changed_table("");  // limits go by name
   replacements_ = view.replacements;
   for (const fleet::Plan::ScopedRule& each : view.plan.rules)
     rules_.emplace(each.rule.name, managed_rule_of(each, *view.corrections));
+  // Gateways keep a rule after an undo, because a device would begin its episodes anew.
+  std::set<std::string> misleading;
+  for (const auto& [name, rule] : rules_) {
+    if (lineage_->has_misled(rule.condition_text(), rule.row.time)) misleading.insert(name);
+  }
   std::erase_if(evaluators_, [&](const auto& each) {
     return !view.devices.contains(each.first) && !view.gateways.contains(each.first);
   });
@@ -187,15 +200,20 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
         rule.devices.emplace(node, device.name);
         continue;
       }
+      const bool is_plain = rule.condition.ok() && !rule.query;
+      const bool is_renamed = is_plain && lineage_->version() != 0 &&
+                              (misleading.contains(name) || needs_lineage(rule, node.to_string()));
       std::optional<AlertInstance> found =
-          rule.condition.ok() && !rule.query ? instance_of(rule, device) : std::nullopt;
+          is_plain ? instance_of(rule, device, is_renamed) : std::nullopt;
       if (!found && (device.replaced || !device.version.empty())) rule.excluded.insert(node);
       if (!found && !rule.excluded.contains(node) && rule.condition.ok() &&
           !rule.row.scope.starts_with("device:")) {
-        rule.may_run_elsewhere = rule.condition->is_missing() || rule.row.has_limits ||
-                                 rule.row.renamed || rule.row.series_renamed;
+        rule.may_run_elsewhere =
+            rule.condition->is_missing() || rule.row.has_limits || rule.row.renamed || is_renamed;
       }
       if (!found) continue;
+      if (found->evaluator == "device" && lineage_->version() != 0)
+        rename_reports(*found, keys_since(rule, node, Lineage::kWritten));
       if (found->evaluator == "gateway") conditions.insert(rule.condition_text());
       if (should_deliver(rule, inputs)) presumed.insert(rule.condition_text());
       rule.instances.emplace(node, *std::move(found));
@@ -211,6 +229,8 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
       if (!conditions.contains(rule.condition_text())) continue;
       DeviceRules::Hosted& hosted = evaluators_.at(node).hosted().at(rule.condition_text());
       if (hosted.listened_until == 0) hosted.listened_until = rule.row.time;
+      if (!hosted.caught_up && before.contains(name))
+        take_over(before.at(name), rule, node, hosted.continued);
     }
   };
   for (const auto& [node, device] : view.devices) add(node, device);
@@ -227,6 +247,7 @@ void RuleManager::follow_corrections(const std::shared_ptr<const series::Correct
     const auto known = std::ranges::find(*before, each.id, &series::Correction::id);
     if (known != before->end() && known->undone == each.undone) continue;
     if (each.undone) undone_at_[each.id] = now.utc;
+    if (Lineage::is_rename(each)) continue;
     for (const auto& [name, rule] : rules_) {
       if (!rule.condition.ok() || !concerns(*rule.condition, each)) continue;
       for (auto& [node, evaluator] : evaluators_) evaluator.restart(rule.condition_text(), now);
@@ -235,11 +256,12 @@ void RuleManager::follow_corrections(const std::shared_ptr<const series::Correct
 }
 
 bool RuleManager::is_corrected(const rules::Condition& condition, const NodeId& node,
-                               const std::string& series, UtcMicros began) const {
+                               const std::string& series, UtcMicros began,
+                               bool with_renames) const {
   const series::Reading reading{.tags = rules::tags_of_series(series)};
   const std::string_view stream = tag_value(reading.tags, rules::kStreamTag);
   return std::ranges::any_of(*corrections_, [&](const series::Correction& each) {
-    if (!concerns(condition, each)) return false;
+    if (!concerns(condition, each) || (!with_renames && Lineage::is_whole(each))) return false;
     const bool of_stream =
         !condition.any_stream || series.empty() || std::ranges::count(each.streams, stream) > 0;
     // The series may have got its tags from the undone correction, and its stream from a rename.
@@ -326,14 +348,14 @@ void RuleManager::follow_limits() {
       if (before.contains(text)) limits = before.at(text);
       const auto is_named = std::bind_front(names_table, std::cref(*rule.condition));
       if (limits == nullptr || !limits->error().empty() || std::ranges::any_of(changed, is_named)) {
-        auto read = LimitTables::read(options_.data_dir, *rule.condition);
+        auto read = LimitTables::read(options_.data_dir, *rule.condition, lineage_);
         if (limits == nullptr || read != *limits)
           limits = std::make_shared<const LimitTables>(std::move(read));
       }
     }
     rule.problems.push_back(limits->error());
     for (const auto& [node, each] : rule.instances)
-      evaluators_.at(node).set_limits(text, limits, each.device);
+      evaluators_.at(node).set_limits(text, limits, each.device, node.to_string());
   }
 }
 
@@ -394,12 +416,8 @@ bool RuleManager::is_current() {
 Result<void> RuleManager::update(bool fresh) {
   const Moment now = node::Node::now();
   if (fresh) streams_at_ = {};
-  std::shared_ptr<const series::Corrections> corrections;
-  const auto list = [&](const FleetView& view) {
-    list_instances(view, now);
-    corrections = view.corrections;
-  };
-  DUNLIN_TRY(controller_.read_view(list, fresh));
+  DUNLIN_ASSIGN(const auto corrections, list_rules(now, fresh));
+  follow_renames(now);
   follow_channels();
   // The old engines must tell their successors which stored readings are untested.
   const Result<bool> queued =
@@ -579,6 +597,9 @@ Result<void> RuleManager::read_streams(bool has_new) {
   fleet::NotifiedAlerts notified;
   if (has_new) {
     DUNLIN_ASSIGN(notified, fleet::read_notified_alerts(options_.data_dir));
+    AlertNames names;
+    names.update(rules_, lineage_, notified);
+    notified = fleet::NotifiedAlerts(names.by_present_keys(notified));
     for (const replication::NodeStatus& node : node_.report().nodes) {
       if (node.skew && evaluators_.contains(node.node))
         evaluators_.at(node.node).set_skew(*node.skew);
@@ -605,21 +626,35 @@ void RuleManager::read_stored(query::Reader& reader, const std::string& text,
   for (const auto& each : notified) {
     const auto& [key, alert] = each;
     const auto device = request.devices.find(key.node);
-    if (alert.state != rules::State::firing || alert.evaluator != "gateway" ||
-        alert.condition != text || device == request.devices.end() ||
-        device->second.engine->seeded())
+    if (alert.state != rules::State::firing || alert.condition != text ||
+        device == request.devices.end() || device->second.engine->seeded())
       continue;
+    if (alert.evaluator != "gateway" && !is_taken_over(rules_, key)) continue;
     const rules::Condition& condition = device->second.engine->condition();
     request.oldest = std::min(request.oldest, alert.episode.began - kUtcDay);
     if (condition.is_missing() || !is_corrected(condition, NodeId::from_string(key.node).value(),
                                                 key.series, alert.episode.began))
       firing.push_back(&each);
   }
+  // It also continues those of the engine or the device before it.
+  std::vector<std::tuple<rules::Engine*, std::string, rules::Alert>> continued;
+  for (const auto& [node, device] : request.devices) {
+    const NodeId id = NodeId::from_string(node).value();
+    for (const auto& [series, state] :
+         std::exchange(evaluators_.at(id).hosted().at(text).continued, {})) {
+      if (is_corrected(device.engine->condition(), id, series, state.episode.began)) continue;
+      const rules::Alert alert = taken_over({state.state, text, "", state.episode, state.value});
+      request.oldest = std::min(request.oldest, alert.episode.began - kUtcDay);
+      continued.emplace_back(device.engine, series, alert);
+    }
+  }
   const Result<void> read = rules::catch_up(reader, request);
+  for (const auto& [engine, series, alert] : continued) engine->adopt(series, alert);
   if (!read.ok())
     telemetry::warn("rule_series_not_read", {{"condition", text}, {"error", read.error().context}});
   for (const auto* const each : firing)
-    request.devices.at(each->first.node).engine->adopt(each->first.series, each->second);
+    request.devices.at(each->first.node)
+        .engine->adopt(each->first.series, taken_over(each->second));
   for (const auto& [node, device] : request.devices) {
     if (device.inherits) continue;
     DeviceRules::Hosted& hosted =
@@ -668,13 +703,19 @@ void RuleManager::restore(const Moment& now) {
   if (damaged) unclaimed_ = rules::SavedStates();
   const std::map<std::string, std::string> keys = saved_keys();
   for (auto& [node, evaluator] : evaluators_) {
+    std::vector<std::string> outdated;
     for (auto& [text, hosted] : evaluator.hosted()) {
       if (hosted.engine.seeded()) continue;
       const auto saved = extract_engine(*unclaimed_, node.to_string(), keys.at(text));
       if (damaged || (saved && !evaluator.restore(text, saved.mapped(), now).ok()))
         hosted.engine.warn(rules::kStateFileLost, now.utc);
       else if (saved && !saved.key().ends_with(keys.at(text)))
-        evaluator.restart(text, now);
+        outdated.push_back(text);
+    }
+    for (const auto& [name, rule] : rules_) {
+      if (std::erase(outdated, rule.condition_text()) == 0) continue;
+      evaluator.rename(rule.condition_text(), keys_since(rule, node, lineage_->time()), now);
+      evaluator.restart(rule.condition_text(), now);
     }
   }
   // A restored gateway builds its tables anew, so it may not have all rules at its start.

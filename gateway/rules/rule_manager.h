@@ -21,6 +21,7 @@ struct AlertInstance {
   bool heard = false;  // this gateway hears the device itself, so it knows who has to evaluate
   bool knows_stored = false;  // the gateway evaluates, and has tested all stored series
   bool unconfirmed = false;   // the device has to evaluate, but has not reported the rule yet
+  bool taken_over = false;    // the gateway evaluates because of a rename
 
   std::string& problem() { return series[""].problem; }
   const std::string& problem() const { return series.at("").problem; }
@@ -77,6 +78,13 @@ class RuleManager {
   const series::Replacements& devices() const { return replacements_; }
   // Returns the corrections of the last update().
   const series::Corrections& corrections() const { return *corrections_; }
+  // Returns the names of series, as of the last update(). It is never null.
+  const std::shared_ptr<const Lineage>& lineage() const { return lineage_; }
+  // Takes the rows of fleet_alerts. A rule whose series are renamed stays with the gateways where
+  // one of them has sent its messages, so that all agree on the evaluator.
+  void note_notified(const fleet::NotifiedAlerts& notified);
+  // Returns whether the tables have a rename that the last update() did not know.
+  bool lacks_rename();
   // Returns the name of the device that a board is or was part of.
   std::string name_of(const replication::NodeStatus& board) const;
   // Returns the limits that a rule takes from tables, or null.
@@ -85,9 +93,9 @@ class RuleManager {
     return found == limits_.end() ? nullptr : found->second.get();
   }
   // Returns whether a correction, or the undoing of one, may have voided an episode that began at
-  // this time.
+  // this time. A rename of whole series counts only `with_renames`.
   bool is_corrected(const rules::Condition& condition, const NodeId& node,
-                    const std::string& series, UtcMicros began) const;
+                    const std::string& series, UtcMicros began, bool with_renames = false) const;
   // Returns whether update() can wait, because only devices evaluate rules and none has reported.
   bool is_current();
   // Writes the engines to the file `alert_states` if that is due, or with `at_once` if they have
@@ -106,7 +114,17 @@ class RuleManager {
     bool is_void = false;
   };
 
-  // Restarts the evaluation of the conditions whose corrections have changed.
+  // Lists the rules and their instances, with the names that the view's corrections leave. Returns
+  // these corrections.
+  Result<std::shared_ptr<const series::Corrections>> list_rules(const Moment& now, bool fresh);
+  // Returns whether gateways evaluate a rule for a device because of the names of its series.
+  bool needs_lineage(const ManagedRule& rule, const std::string& node) const;
+  Result<void> read_lineage(series::Corrections corrections);
+  // Returns what gives the present keys for those that a rule's series of a node had at a time.
+  PresentKeys keys_since(const ManagedRule& rule, const NodeId& node, UtcMicros time) const;
+  // Moves the engines to the present names. Restarts those that cannot simply go on.
+  void follow_renames(const Moment& now);
+  // Restarts the evaluation of the conditions whose other corrections have changed.
   void follow_corrections(const std::shared_ptr<const series::Corrections>& corrections,
                           const Moment& now);
   void follow_limits();
@@ -178,6 +196,13 @@ class RuleManager {
   std::map<std::string, std::map<std::pair<NodeId, std::string>, Checked>> checked_;
   Instant check_at_{};  // when to check the void episodes again
   RateLimit warnings_;
+
+  std::shared_ptr<const Lineage> lineage_ = std::make_shared<const Lineage>();
+  std::shared_ptr<const Lineage> followed_ = lineage_;  // the engines have its present names
+  Instant lineage_at_{};                                // when to look for new series again
+  // When a gateway has last sent a message as the evaluator, by rule and node.
+  std::map<std::pair<std::string, std::string>, UtcMicros> evaluated_at_;
+  series::CorrectionWatch watch_{database_.path()};
 };
 
 }  // namespace dunlin::gateway

@@ -108,7 +108,7 @@ class RenamingSite {
         seen +=
             silence_selects(each, {"warm", node, node, series}, condition(), *lineage_) ? "s" : "-";
       fleet::AlertKey key{"ops", "warm", node, series};
-      key.series = rows_.row_of(key, condition(), state);
+      key.series = rows_.row_of(key, condition());
       const rules::Alert* const last = notified_.contains(key) ? &notified_.at(key) : nullptr;
       if (auto alert = rules::next_alert(state, "gateway", condition().hold, last)) {
         seen += " sends " + rules::state_name(alert->state);
