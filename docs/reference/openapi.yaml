@@ -260,6 +260,7 @@ paths:
                 new_name: {type: string}
                 reason: {type: string}
                 dry_run: {type: boolean}
+                confirm: {type: boolean, description: Accepts a rename that may change alerts.}
       responses: &correction
         "200":
           description: The correction.
@@ -270,7 +271,21 @@ paths:
       operationId: undoCorrection
       tags: [readings, gateway]
       summary: Undoes a correction.
-      requestBody: &settlement
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [id]
+              properties: {id: {type: string}, reason: {type: string}, confirm: {type: boolean}}
+      responses: *correction
+  /v1/corrections/purge:
+    post:
+      operationId: purgeCorrection
+      tags: [readings, gateway]
+      summary: Frees the room of deleted readings, for good.
+      requestBody:
         required: true
         content:
           application/json:
@@ -278,13 +293,6 @@ paths:
               type: object
               required: [id]
               properties: {id: {type: string}, reason: {type: string}}
-      responses: *correction
-  /v1/corrections/purge:
-    post:
-      operationId: purgeCorrection
-      tags: [readings, gateway]
-      summary: Frees the room of deleted readings, for good.
-      requestBody: *settlement
       responses: *correction
   /v1/sql:
     post:
@@ -297,6 +305,7 @@ paths:
         - $ref: "#/components/parameters/original"
         - {name: reason, in: query, description: Why a statement corrects readings., schema: {type: string}}
         - {name: dry_run, in: query, description: Writes nothing., schema: {type: boolean}}
+        - {name: confirm, in: query, description: Accepts a rename that may change alerts., schema: {type: boolean}}
         - {name: limit, in: query, description: The most rows., schema: {type: integer}}
         - {name: write, in: query, description: "`true` runs any SQL as a write; `false` refuses writes.", schema: {type: boolean}}
         - {name: saved, in: query, description: "Runs a query as a view would, where a new one is refused as ambiguous.", schema: {type: boolean}}
@@ -1380,7 +1389,7 @@ paths:
             schema:
               type: object
               required: [node, name]
-              properties: {node: {type: string}, name: {type: string}}
+              properties: {node: {type: string}, name: {type: string}, confirm: {type: boolean}}
       responses: *object
   /v1/replacements/{node}:
     parameters: [{name: node, in: path, required: true, schema: {type: string}}]

@@ -52,12 +52,17 @@ class RenameCheck {
     return {};
   }
 
-  void check(const ManagedRule& rule) {
+  void check(const ManagedRule& rule, const std::vector<ResentAlert>& resent) {
     const Result<rules::Condition> after =
         rule.query ? rule.condition
                    : present_condition(rule.condition_text(), after_->corrections());
     if (!rule.condition.ok() || !after.ok()) return;
     if (rule.query) check_query(rule);
+    for (const ResentAlert& each : resent) {
+      if (each.rule == rule.name() &&
+          after_->present({*after, each.node, each.series}, since_) != Lineage::Keys{each.series})
+        found.rules.insert(rule.name());
+    }
     if (!rule.row.rule.output.empty() && !rule.row.renamed &&
         misleads_devices(rule.condition_text(), after_->corrections()))
       found.rules.insert(rule.name());
@@ -197,7 +202,8 @@ Result<Unfollowed> check_rename(query::Reader& reader, Alerts& alerts, const std
   if (all.empty()) return Unfollowed();
   RenameCheck check(reader, data_dir, std::move(change));
   DUNLIN_TRY(check.prepare());
-  for (const ManagedRule& rule : all) check.check(rule);
+  const std::vector<ResentAlert> resent = alerts.list_resent();
+  for (const ManagedRule& rule : all) check.check(rule, resent);
   return std::move(check.found);
 }
 

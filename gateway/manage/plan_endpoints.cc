@@ -358,7 +358,10 @@ Result<json> post_name(const Context& context, const PlanWriter& plan,
     DUNLIN_TRY(check_new_name(context, report, devices, id, name));
   if (!confirm) {
     DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
-    DUNLIN_ASSIGN(const Unfollowed unfollowed, unfollowed_by(reader, {former, name}));
+    DUNLIN_ASSIGN(Unfollowed unfollowed, unfollowed_by(reader, {former, name}));
+    for (const ResentAlert& each : context.find<ResentAlerts>()->list()) {
+      if (each.node == id) unfollowed.rules.insert(each.rule);
+    }
     DUNLIN_TRY(unfollowed.require_none());
   }
   // A name that two devices share stays with the other one.

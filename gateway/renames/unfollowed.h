@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -19,6 +20,16 @@ struct Unfollowed {
   std::string text() const;
   // Fails with the reason `needs_confirmation` unless there are none. The payload has the lists.
   Result<void> require_none() const;
+};
+
+// An alert that a channel gets again and again. Alertmanager knows it by its device and sensor, and
+// would take it for a new one after a rename.
+struct ResentAlert {
+  std::string rule, node, series;
+};
+// The rules put this into the context for the features that start before them. Thread-safe.
+struct ResentAlerts {
+  std::function<std::vector<ResentAlert>()> list;
 };
 
 // Returns whether SQL has a name as a whole word, also inside a text such as '$.room'.

@@ -97,6 +97,18 @@ Result<SqlResult> Alerts::list_series(const http::Request& request,
   return out;
 }
 
+std::vector<ResentAlert> Alerts::list_resent() {
+  const std::lock_guard lock(work_mutex_);
+  std::vector<ResentAlert> all;
+  for (const auto& [key, alert] : notified_) {
+    const auto notifier = notifiers_.find(key.channel);
+    if (alert.state == rules::State::firing && notifier != notifiers_.end() &&
+        notifier->second.channel().resend > Duration())
+      all.push_back({key.rule, key.node, names_.series_of(key)});
+  }
+  return all;
+}
+
 Result<SqlResult> Alerts::list_limits(const http::Request& request,
                                       const series::DeviceScope& scope) {
   constexpr const char* kSigns[] = {"<", "<=", ">", ">=", "==", "!="};

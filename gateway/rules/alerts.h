@@ -2,6 +2,7 @@
 
 #include "common/fleet/fleet_tables.h"
 #include "gateway/feature.h"
+#include "gateway/renames/unfollowed.h"
 #include "gateway/rules/backlogs.h"
 #include "gateway/rules/notifier.h"
 #include "gateway/rules/problem_alerts.h"
@@ -48,6 +49,8 @@ class Alerts {
   }
   // Returns the tags by which people now know what a silence selects. Any thread may call it.
   Tags present_tags_of(const rules::Silence& silence);
+  // Returns the firing alerts that a channel with `resend` knows. Any thread may call it.
+  std::vector<ResentAlert> list_resent();
   // Only the callback of read_rules() may use the result.
   const Wording& wording() const { return wording_; }
 

@@ -78,6 +78,8 @@ Feature rules_feature(config::Table& root) {
                         return respond(alerts.list_limits(request, api::scope_of(request, path)));
                       },
                       {"node", "stream", "tag.KEY"});
+        context.keep(std::make_unique<ResentAlerts>(
+            ResentAlerts{std::bind_front(&Alerts::list_resent, &alerts)}));
         add_rule_endpoints(context);
         serve_channels(context, alerts, std::move(store));
         PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(context));

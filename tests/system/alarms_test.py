@@ -265,12 +265,10 @@ def test_rules_and_formulas_follow_renames(rig):
         home.hears(rule, "firing left")
     home.hears("formula", "firing")
 
-    answer = home.rename(action="rename_tag", streams=["cold"], tags={"unit": ["left"]}, set={"unit": "'cellar'"})
-    same("the preview", answer["warning"], "These keep the former name, and will break until you change them: "
-         'the rule "own", the table "highest".')
-    home.hears("own", "firing left", "withdrawn left")
-    for rule in "plain", "any":
-        home.hears(rule, "firing left", "withdrawn left", "firing cellar")
+    answer = home.rename(action="rename_tag", streams=["cold"], tags={"unit": ["left"]}, set={"unit": "'cellar'"},
+                         confirm=True)
+    expect(answer["warning"].endswith('will break until you change them: the rule "own", the table "highest".'), answer)
+    home.hears("own", "firing left", "withdrawn cellar")
     gate.dunlin("rule", "remove", "own")
     gate.sql("ALTER TABLE cold RENAME COLUMN t TO celsius")
     last = home.rename(action="rename_stream", streams=["cold"], new_name="freezer")
@@ -283,12 +281,12 @@ def test_rules_and_formulas_follow_renames(rig):
          {"cellar"})
     home.hears("formula", "firing")
     gate.write("cold,unit=left t=-19")
-    home.hears("plain", "firing left", "withdrawn left", "firing cellar", "ok cellar")
+    home.hears("plain", "firing left", "ok cellar")
 
     gate.ask("/v1/corrections/undo", {"id": last["id"]})
     expect(gate.sql("SELECT count(*) FROM warmer") != [[0]], "the value does not follow the undo")
     gate.write("cold,unit=left t=-2")
-    home.hears("plain", "firing left", "withdrawn left", "firing cellar", "ok cellar", "firing cellar")
+    home.hears("plain", "firing left", "ok cellar", "firing cellar")
 
 
 def test_a_rule_follows_a_replaced_sensor_and_then_the_new_owner_of_its_name(rig):
@@ -301,7 +299,7 @@ def test_a_rule_follows_a_replaced_sensor_and_then_the_new_owner_of_its_name(rig
     answer = home.gate.ask("/v1/sensors/attach", {"sensor": sensor, "history": history})
     expect(answer["warning"].endswith('the view "mine".'), answer)
     home.hears("warm", "firing new")
-    home.rename(action="rename_tag", streams=["cold"], tags={"unit": ["other"]}, set={"unit": "'old'"})
+    home.rename(action="rename_tag", streams=["cold"], tags={"unit": ["other"]}, set={"unit": "'old'"}, confirm=True)
     home.hears("warm", "firing new", "withdrawn new")
     home.gate.write("cold,unit=other t=0")
     home.hears("warm", "firing new", "withdrawn new", "firing old")

@@ -147,3 +147,16 @@ def test_a_rename_asks_first_where_a_name_cannot_follow(rig):
     gate.dunlin("device", "rename", "gate", "barn", "--yes")
     rig.eventually(lambda: same("alerts", site.alerts(), {}))
     site.hears("own firing left", "own withdrawn cellar")
+
+
+def test_a_rename_asks_first_while_alertmanager_knows_the_alert_by_its_names(rig):
+    site = Site(rig)
+    gate = site.gate
+    url, _ = rig.receiver()
+    gate.ask("/v1/channels/manager", {"type": "alertmanager", "url": url, "group_wait": "0s"}, method="PUT")
+    gate.write("cold,unit=left t=-3\ncold,unit=right t=-20")
+    gate.dunlin("rule", "add", "warm", "cold.t > -12", "--notify", "manager")
+    rig.eventually(lambda: same("recorded", gate.sql("SELECT state FROM fleet_alerts WHERE rule = 'warm'"), [["firing"]]))
+    asks_about(lambda: site.rename_tag("cold", "left", "cellar"), rules=["warm"])
+    asks_about(lambda: gate.ask("/v1/names", {"node": gate.id, "name": "barn"}), rules=["warm"])
+    site.rename_tag("cold", "right", "shelf")
