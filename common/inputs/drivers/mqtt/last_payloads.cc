@@ -2,25 +2,34 @@
 
 #include <unistd.h>
 
-#include <algorithm>
 #include <fstream>
 #include <utility>
 
+#include "common/base/text/text.h"
 #include "common/inputs/cleaning/reading_filter.h"
 #include "common/inputs/cleaning/recent_messages.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::inputs {
 
+namespace {
+
+// Takes each spelling, as the default rules do.
+bool is_named_like_detector(const Field& field) {
+  std::string name = lower(field.name);
+  std::erase_if(name, [](char c) { return c == ' ' || c == '-' || c == '_'; });
+  return name == "smoke" || name == "waterleak" || name == "carbonmonoxide" || name == "batterylow";
+}
+
+}  // namespace
+
 bool is_state_value(const NamedValue& value) {
-  constexpr std::string_view kDetectors[] = {"smoke", "water_leak", "carbon_monoxide",
-                                             "battery_low"};
   if (value.is_tag() || value.cell.kind == Cell::Kind::missing) return false;
   if (value.field.kind != FieldKind::unknown) return value.field.kind == FieldKind::state;
   // A word in a field with a unit, such as "unavailable", is no state.
   if (!value.field.unit.empty()) return false;
   return value.cell.kind == Cell::Kind::boolean || value.cell.kind == Cell::Kind::text ||
-         (std::ranges::count(kDetectors, value.field.name) > 0 &&
+         (is_named_like_detector(value.field) &&
           (equals_literal(value, "0") || equals_literal(value, "1")));
 }
 

@@ -578,13 +578,13 @@ TEST_F(MqttSessionTest, AnOldBacklogGivesItsStatesAndWhatHasItsOwnTime) {
   EXPECT_THAT(run([&] {
                 bus_.deliver_queued(R"({"t":1,"wet":true})");
                 bus_.deliver_queued(R"({"t":2,"wet":false})");
-                bus_.deliver_queued(R"({"t":3,"smoke":1})");
+                bus_.deliver_queued(R"({"t":3,"waterLeak":1})");
                 bus_.deliver_queued(R"({"t":4,"smoke":35})");
                 bus_.deliver_queued(R"({"t":5,"time":"2023-01-01T00:00:00Z"})");
                 bus_.session().on_connected();
                 bus_.publish("zigbee2mqtt/x", R"({"t":6})");
               }),
-              ElementsAre("wet=true", "wet=false", "smoke=1", "t=5", "t=6"));
+              ElementsAre("wet=true", "wet=false", "waterLeak=1", "t=5", "t=6"));
   EXPECT_EQ(folder_.losses, 1);
   EXPECT_GT(folder_.doubts, 0);
 }
