@@ -13,6 +13,7 @@
 #include "common/ingest/streams.h"
 #include "common/inputs/cleaning/recent_messages.h"
 #include "common/inputs/sources/stable_hash.h"
+#include "common/rules/detector.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::inputs {
@@ -46,6 +47,11 @@ std::uint64_t displacement_key(std::uint64_t series, std::uint32_t input) {
   return stable_hash("\ninput " + std::to_string(input), series);
 }
 
+// Rules take all spellings of a detector for one field.
+std::uint64_t field_claim(const Field& field, std::uint64_t series) {
+  const std::string_view detector = rules::detector_field(field.name);
+  return stable_hash(detector.empty() ? field.name : detector, series);
+}
 // No name of a field has a line end, so these keys differ from those of fields.
 std::uint64_t stream_claim(std::string_view stream) {
   return stable_hash("\nstream", stable_hash(stream));
@@ -247,7 +253,7 @@ std::optional<StreamSchema> SeriesOwners::displace(Known& input, const StreamSch
           rows.cell(row, i).kind == Cell::Kind::missing)
         continue;
       checked[i] = true;
-      keys.push_back(stable_hash(schema.fields[i].name, series));
+      keys.push_back(field_claim(schema.fields[i], series));
     }
     displaced[row] = goes_on && keys.empty() ? bool(displaced[row - 1])
                                              : is_displaced(input, schema.name, series, keys);
@@ -296,7 +302,7 @@ void SeriesOwners::guard_rows(Known& input, const StreamSchema& schema, const Ro
     // displace() has claimed no field of a series with the tag `source`.
     for (std::size_t i = 0; i < rows.fields(); ++i) {
       if (schema.fields[i].type != FieldType::tag && rows.cell(row, i).kind != Cell::Kind::missing)
-        guard(input, stable_hash(schema.fields[i].name, series));
+        guard(input, field_claim(schema.fields[i], series));
     }
   }
 }
@@ -329,8 +335,7 @@ const SeriesOwners::Known* SeriesOwners::guard_of_field(const StreamSchema& sche
   const std::uint64_t series = series_of_row(schema, rows, row);
   for (std::size_t i = 0; i < rows.fields(); ++i) {
     if (rows.cell(row, i).kind == Cell::Kind::missing) continue;
-    if (const Known* const owner = guard_of(stable_hash(schema.fields[i].name, series)))
-      return owner;
+    if (const Known* const owner = guard_of(field_claim(schema.fields[i], series))) return owner;
   }
   return nullptr;
 }

@@ -5,23 +5,12 @@
 #include <fstream>
 #include <utility>
 
-#include "common/base/text/text.h"
 #include "common/inputs/cleaning/reading_filter.h"
 #include "common/inputs/cleaning/recent_messages.h"
+#include "common/rules/detector.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::inputs {
-
-namespace {
-
-// Takes each spelling, as the default rules do.
-bool is_named_like_detector(const Field& field) {
-  std::string name = lower(field.name);
-  std::erase_if(name, [](char c) { return c == ' ' || c == '-' || c == '_'; });
-  return name == "smoke" || name == "waterleak" || name == "carbonmonoxide" || name == "batterylow";
-}
-
-}  // namespace
 
 bool is_state_value(const NamedValue& value) {
   if (value.is_tag() || value.cell.kind == Cell::Kind::missing) return false;
@@ -29,7 +18,8 @@ bool is_state_value(const NamedValue& value) {
   // A word in a field with a unit, such as "unavailable", is no state.
   if (!value.field.unit.empty()) return false;
   return value.cell.kind == Cell::Kind::boolean || value.cell.kind == Cell::Kind::text ||
-         (is_named_like_detector(value.field) &&
+         ((!rules::detector_field(value.field.name).empty() ||
+           value.field.name == "carbon_monoxide") &&
           (equals_literal(value, "0") || equals_literal(value, "1")));
 }
 

@@ -154,6 +154,8 @@ TEST_F(SeriesOwnersTest, ATokenThatWasFirstLosesOnlyTheFieldsOfInputs) {
   EXPECT_EQ(store(0), "source=house");
   EXPECT_FALSE(admits("http_poller", {{"source", "house"}}));
   EXPECT_TRUE(admits("http_poller", {{"source", "house"}}, "flow"));
+  store(0, "water_leak");
+  EXPECT_FALSE(admits("http_poller", {{"source", "house"}}, "waterLeak"));
   EXPECT_TRUE(admits("http_poller", {{"_db", "home"}, {"source", "house"}}));
 }
 
