@@ -1,4 +1,5 @@
 """Tests each kind of channel against servers that refuse, limit and hang, and with a flapping rule."""
+# check: short
 import calendar
 import email.utils
 import itertools
