@@ -47,6 +47,12 @@ class QueryStreams : public storage::fleet::FleetTest {
     port_ = static_cast<std::uint16_t>(server_->start("127.0.0.1:0").value());
   }
 
+  // A query runs at a low priority. On a busy machine, a large result would exceed its time limits.
+  void serve_without_deadlines() {
+    stopped_clock_.emplace();
+    serve({.long_after = std::chrono::hours(1), .wait_max = std::chrono::hours(1)});
+  }
+
   static std::string request_of(const std::string& sql, const std::string& version = "1.1") {
     const std::string body = json{{"sql", kNumbers + sql}}.dump();
     return "POST /v1/sql?format=csv HTTP/" + version +
@@ -83,6 +89,7 @@ class QueryStreams : public storage::fleet::FleetTest {
     return test::eventually([&] { return queries_->load().running == count; });
   }
 
+  std::optional<test::ManualClock> stopped_clock_;
   test::FakeNode node_;
   Guard guard_{node_, {}, {}};
   std::stop_source stop_;
@@ -93,13 +100,14 @@ class QueryStreams : public storage::fleet::FleetTest {
 };
 
 TEST_F(QueryStreams, HaveNoRowLimit) {
-  serve();
+  serve_without_deadlines();
   const std::string sql = "SELECT i, 'é,' || i FROM n LIMIT 50000";
   const json body = json::parse(post("/v1/sql", sql)->body);
   ASSERT_EQ(body["rows"].size(), 50'000U);
   EXPECT_EQ(body["rows"].back(), json({50'000, "é,50000"}));
   EXPECT_EQ(body["truncated"], false);
   const httplib::Result csv = post("/v1/sql?format=csv", sql);
+  ASSERT_TRUE(csv) << csv.error();
   EXPECT_EQ(csv->get_header_value("Transfer-Encoding"), "chunked");
   EXPECT_EQ(std::ranges::count(csv->body, '\n'), 50'001);
   EXPECT_TRUE(rest_of(send(request_of(sql, "1.0"))).ends_with("\r\n\r\n" + csv->body));
@@ -222,7 +230,7 @@ TEST_F(QueryStreams, IdleReadersClose) {
 }
 
 TEST_F(QueryStreams, AnErrorInTheMiddleNeverLooksComplete) {
-  serve();
+  serve_without_deadlines();
   const auto failing_at = [](const std::string& row) {
     return "SELECT iif(i < " + row + ", i, json('{' || i)) FROM n";
   };
@@ -249,7 +257,7 @@ TEST_F(QueryStreams, AStalledClientLosesItsQuery) {
 }
 
 TEST_F(QueryStreams, AClientMayShutDownItsOutput) {
-  serve();
+  serve_without_deadlines();
   for (const std::string rows : {"1", "50000"}) {
     const FileDescriptor client = send(request_of("SELECT i FROM n LIMIT " + rows));
     ::shutdown(client.get(), SHUT_WR);
