@@ -155,7 +155,8 @@ def the_power_is_back_before_the_internet(site):
     site.cut_power(6)
     gateway.machine.boot(uptime=HOUR)
     start_and_measure(*site.boards)
-    expect("DUNLIN_TRUST_CLOCK=1" in gateway.node.dunlin("status"), "the status does not name the setting")
+    site.rig.eventually(lambda: expect("DUNLIN_TRUST_CLOCK=1" in gateway.node.dunlin("status"),
+                                       "the status does not name the setting"))
     zero.shows([0, -360], gateway)
     for board in gateway, pi, walled:
         board.shows([0, -360])
@@ -173,7 +174,7 @@ def the_power_is_back_before_the_internet(site):
     gateway.compact()
     gateway.shows([0, -360, -360])
     gateway.shows_in_influxql([-360] * 6 + [0] * 6)
-    same("the sink", in_the_sink(site), [0] * len(site.boards))
+    site.rig.eventually(lambda: same("the sink", in_the_sink(site), [0] * len(site.boards)))
 
 
 def in_home_assistant(site):
@@ -219,8 +220,9 @@ def alarms_and_live_values_go_on(site):
         board.node.write("price,list=live euros=1")
     rig.eventually(lambda: same("the dear prices", sorted(
         str(each["tags"]).count("live") for each in gateway.node.records("/v1/alerts?state=firing&rule=dear")), [1, 1]))
-    same("the present prices", gateway.node.sql(
-        "SELECT max(euros), count(euros) FROM price('latest') WHERE list != 'live'"), [[0, 4]])
+    # A device's alert can overtake its readings.
+    rig.eventually(lambda: same("the present prices", gateway.node.sql(
+        "SELECT max(euros), count(euros) FROM price('latest') WHERE list != 'live'"), [[0, 4]]))
     expect(str(len(site.boards) + 1) in (said := gateway.node.dunlin("sql", "-o", "csv", "SELECT count(*) FROM freezer('latest')")), f"the command line sees other values: {said}")
     same("the present temperatures", gateway.node.sql("SELECT celsius, count(*) FROM freezer('latest') GROUP BY 1"),
          [[6, len(site.boards) + 1]])
