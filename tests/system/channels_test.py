@@ -66,7 +66,8 @@ def test_each_kind_of_channel_meets_servers_that_refuse_limit_and_hang(rig):
         # MQTT learns of a refusal only when the message fails to come back.
         brief = {"timeout": "1s"} if kind == "mqtt" else {}
         refusing.append(channels.add(kind, lambda _, message: REFUSE if b"odd" in message else TAKE, **brief))
-        limiting.append(channels.add(kind, once(Limit("2")), **brief))
+        if kind != "mail":  # its limit lasts 10 s, so the next test has it
+            limiting.append(channels.add(kind, once(Limit("2")), **brief))
         stalling.append(channels.add(kind, once(HANG), timeout="1s"))
         hanging.append(channels.add(kind, lambda *_: HANG))
     hanging += [channels.add(kind, silent_at="connect") for kind in ("mail", "mqtt", "mqtt")]
@@ -84,7 +85,7 @@ def test_each_kind_of_channel_meets_servers_that_refuse_limit_and_hang(rig):
     for server in [*limiting, *stalling, partial]:
         channels.hears(server, "FIRING odd")
     for server in limiting:
-        pause = {"mail": 10, "mqtt": 1}.get(server.kind, 2)
+        pause = 1 if server.kind == "mqtt" else 2
         expect(server.times[1] - server.times[0] > pause - 0.5, f"{server.kind} did not wait: {server.times}")
     channels.complaint(partial, "only some recipients")
 
@@ -119,8 +120,9 @@ def test_a_flapping_rule_is_gathered_for_people_but_not_for_programs(rig):
             rig.eventually(lambda server=server, change=change: same("messages", len(server.taken), change))
     expect("Flapping: 1 change since" in phone.taken[10], phone.taken)
     gate.write("smoke,unit=right level=1\nleak,unit=left level=1")
-    channels.hears(phone, "(right)")
-    channels.hears(phone, "FIRING leak")
+    for server in phone, brief:
+        channels.hears(server, "FIRING smoke: right")
+        channels.hears(server, "FIRING leak")
     expect(len(phone.taken) < 17, phone.taken)
 
     gate.write("smoke,unit=left level=0")
