@@ -15,6 +15,8 @@ namespace {
 // The rate is that of the last day. It needs ten minutes, or a twentieth of the time it forecasts.
 constexpr double kRateSeconds = 86'400, kRateSecondsMin = 600, kForecastRatioMax = 20;
 constexpr std::uint64_t kMergedEntriesMin = 32;
+// Header and signature are less than a tenth of such a segment.
+constexpr std::uint64_t kSettledBytesMin = 2048;
 
 // The segments of some logs that gateways have not acknowledged.
 struct WaitingSegments {
@@ -156,7 +158,7 @@ void FillRate::add(const storage::StoredSpan& segment, std::int64_t clock) {
     all_ = {all_.seconds + stretch.seconds, all_.readings + stretch.readings};
   if (stretch.seconds > longest_.seconds) longest_ = stretch;
   if (segment.entries() > largest_.entries()) largest_ = segment;
-  if (segment.small()) return;
+  if (segment.bytes < kSettledBytesMin) return;
   settled_bytes_ += static_cast<double>(segment.bytes);
   settled_readings_ += static_cast<double>(segment.readings);
 }

@@ -35,8 +35,10 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
         same("the messages", sorted(found), sorted(wanted))
 
     gate.write(lines("formula", minutes=[0], stream="cellar"))
-    for name, condition in ("warm", "freezer.t > -15 for 10m"), ("hot", "freezer.t > 0"), ("twice", "cellar.t * 2 > -30 for 10m"):
-        rig.eventually(lambda: gate.ask(f"/v1/rules/{name}", {"condition": condition, "notify": "ops"}, method="PUT"))  # noqa: B023
+    rig.eventually(lambda: same("readings", gate.sql("SELECT count(*) FROM cellar"), [[1]]))
+    rules = {"warm": "freezer.t > -15 for 10m", "hot": "freezer.t > 0", "twice": "cellar.t * 2 > -30 for 10m"}
+    for name, condition in rules.items():
+        gate.dunlin("rule", "add", name, condition, "--notify", "ops")
     gate.sql(f"UPDATE fleet_rules SET time = {start + 5 * MINUTE}")
     gate.dunlin("rule", "silence", "warm", "--tag", "unit=silenced", "--for", "1h")
     rig.eventually(lambda: same("the rules", second.sql("SELECT max(time) FROM fleet_rules"), [[start + 5 * MINUTE]]))
@@ -84,8 +86,9 @@ def test_an_offline_device_counts_its_readings_and_forecasts_when_it_drops_some(
     def write(readings):
         """Writes one reading a second."""
         nonlocal count
-        pond.write("\n".join(f"air t={n * n * 7919 % 100003}i,h={n * n * n % 99991}i {start + n * 10**6}"
-                             for n in range(count, count + readings)))
+        pond.ask("/write?db=pond&precision=u",
+                 "\n".join(f"air t={n * n * 7919 % 100003}i,h={n * n * n % 99991}i {start + n * 10**6}"
+                           for n in range(count, count + readings)))
         count += readings
 
     def backlog():

@@ -34,6 +34,12 @@ TEST(FillRate, LeavesOutSignaturesAndTheTimeInWhichTheDeviceWasOff) {
   EXPECT_NEAR(rate.bytes_per_second(kMuchRoom).value_or(0), 10, 0.1);
 }
 
+TEST(FillRate, TakesLargeBatchesThatWereNeverMerged) {
+  FillRate rate;
+  rate.add({0, 1, 1, 5005, 1001, 0, 1000'000'000}, 0);
+  EXPECT_EQ(rate.bytes_per_second(kMuchRoom), 5);
+}
+
 TEST(FillRate, ComparesNoTimesOfDifferentBoots) {
   FillRate rate;
   for (std::int64_t boot = 3; boot > 0; --boot) rate.add(hour_segment(0), boot);
