@@ -133,8 +133,9 @@ struct ConfiguredInput {
   std::string address = {};   // the keys that locate its source; empty if its settings are wrong
   bool has_own_id = false;
   bool joins_sources = false;
-  bool may_mix = false;      // another input may store the same fields in its stream, without tags
-  std::uint32_t number = 0;  // see SeriesOwners; 0 if the node does not remember the input
+  bool may_mix = false;       // another input may store the same fields in its stream, without tags
+  std::uint32_t number = 0;   // see SeriesOwners; 0 if the node does not remember the input
+  bool tags_sensors = false;  // its owner has named tags, so its stream may have other writers
 };
 // Reads every [[input]]. Records errors in the config::Document of `root`. A wrong definition or
 // password from the settings is no such error: it gives an input that fails, so the others run.

@@ -151,6 +151,14 @@ std::string untagged_stream(config::Tree& input) {
   return input.find("stream") != nullptr ? text("stream") : text("type");
 }
 
+bool has_tags_of_owner(config::Tree& input) {
+  if (input.find("preset") != nullptr) return false;
+  const config::Tree* const topics = input.find("topics");
+  const auto has_tag = [](const config::Tree& topic) { return topic.text.contains('{'); };
+  return input.find("tags") != nullptr || input.find("fixed_tags") != nullptr ||
+         (topics != nullptr && std::ranges::any_of(topics->items, has_tag));
+}
+
 // Returns the fields that an input's settings list. It is empty if the messages choose them.
 std::set<std::string> listed_fields(config::Tree& input) {
   std::set<std::string> names;
@@ -243,6 +251,7 @@ class InputReader {
     all_.push_back({type, id, *std::move(input), std::move(contents), sleep_max,
                     interval.ok() ? *interval : Duration(), stream == nullptr ? type : stream->text,
                     address_of_input(*table.tree()), table.has("id"), joins_sources});
+    all_.back().tags_sensors = has_tags_of_owner(*table.tree());
     if (!joins_sources && !untagged_stream(*table.tree()).empty())
       untagged_.emplace(all_.size() - 1, table.tree());
   }

@@ -54,6 +54,7 @@ class SeriesOwners {
     bool guarded = false;                     // it is configured now, without `join_sources`
     std::vector<std::string> streams = {};    // those that its settings name
     bool names_streams = false;               // `streams` is only a guess until its first reading
+    bool awaits_tagged = false;  // it has no sensor yet, and tags will tell its sensors apart
   };
 
   void open(const std::string& data_dir);
