@@ -7,7 +7,8 @@ namespace dunlin::rules {
 namespace {
 
 // Returns whether a text is a word in lower case, apart from its capitals and separators.
-bool spells(std::string_view text, std::string_view word) {
+bool spells(std::string_view text, const char* expected) {
+  std::string_view word = expected;
   for (const char c : text) {
     if (word.starts_with('_')) word.remove_prefix(1);
     if (c == '_' || c == '-' || c == ' ') continue;
@@ -21,7 +22,7 @@ bool spells(std::string_view text, std::string_view word) {
 }  // namespace
 
 std::string_view detector_field(std::string_view name) {
-  for (const std::string_view field : {"smoke", "water_leak", "battery_low"}) {
+  for (const char* const field : {"smoke", "water_leak", "battery_low"}) {
     if (spells(name, field)) return field;
   }
   return {};
