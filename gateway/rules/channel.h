@@ -28,7 +28,8 @@ class Channel {
   virtual ~Channel() = default;
   // Returns once the destination has accepted the message, or after the channel's timeout. An error
   // contains neither the URL nor a password. `reply` gets the words with which the destination has
-  // refused. Show them only to administrators, and never log them.
+  // refused. Show them only to administrators, and never log them. `stop` may close the channel
+  // for good.
   Result<void> send(const Message& message, const std::stop_token& stop,
                     std::string* reply = nullptr);
 

@@ -42,6 +42,12 @@ class MqttChannel final : public Channel, private TransportEvents {
                                         timeout_, stop));
     lock.lock();
     if (changed_.wait_until(lock, stop, deadline, [this] { return awaited_.empty(); })) return {};
+    if (stop.stop_requested()) {
+      // Closing waits a second for the broker. Here, all channels do that at the same time.
+      lock.unlock();
+      transport_->stop(false);
+      return {Errc::closed, "stopped"};
+    }
     if (away_) return *away_;
     return Error{Errc::timeout,
                  "the message did not come back from the broker; let the gateway write "
