@@ -58,7 +58,7 @@ def test_prometheus_joins_each_reading_once(rig, fleet):
         same(query, found, wanted)
 
     gate.dunlin("label", "add", "pond,shed,secret", "north")
-    gate.dunlin("label", "add", "shed", "cold")
+    gate.dunlin("label", "add", "shed", "cold", "--yes")
     for each in (gate, other):
         rig.eventually(lambda at: same("labels", at.sql("SELECT count(*) FROM fleet_labels"), [[4]]), each)
     # A backlog from before the sink began, of which the first reading is too old for the server.
@@ -73,14 +73,13 @@ def test_prometheus_joins_each_reading_once(rig, fleet):
     shows(f"sum({from_guide('dunlin_reading{field=')})", {None: [30]})
     shows(f'last_over_time(dunlin_node_label{{node="{secret.id}",job=""}}[1d])', {})
 
-    gate.dunlin("label", "remove", "shed", "north")
+    gate.dunlin("label", "remove", "shed", "north", "--yes")
     rig.eventually(shows, total, {"north": [10], "cold": [20]})
 
 
 @pytest.mark.parametrize("kind", [PostgreSQL, ClickHouse])
 def test_the_table_follows_labels_names_and_boards(rig, fleet, kind):
     server = kind(rig)
-    rig.callback(server.stop)
     server.start()
     server.sql(f"CREATE {'SCHEMA' if kind is PostgreSQL else 'DATABASE'} dunlin")
     server.sql("CREATE VIEW dunlin.device_labels AS SELECT 7 AS mine")
@@ -117,3 +116,4 @@ def test_the_table_follows_labels_names_and_boards(rig, fleet, kind):
     server.sql("DROP TABLE dunlin.device_labels")
     gate.start()
     shows(total, "north 2")
+    server.stop()

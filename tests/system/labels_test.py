@@ -42,6 +42,9 @@ def devices_in(text):
 @pytest.mark.parametrize("how", [{"format": "csv"}, {"format": "jsonl"}, {"format": "line"},
                                  {"every": "1h"}, {"format": "wide", "every": "1h"}], ids=json.dumps)
 def test_each_export_filters_by_labels(gate, stream, how):
+    if "every" in how:
+        how = {**how, "options": ["max"]}
+
     def exported(**members):
         return devices_in(text_of(gate, "/v1/export", {"stream": stream, **how, **members}))
     same("without a label", exported(), ["pond", "shed", "gate"])
