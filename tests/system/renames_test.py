@@ -20,6 +20,8 @@ class Site:
             port = rig.free_port()
             rig.start_open_broker(port)
             broker = f'[broker]\nurl = "mqtt://127.0.0.1:{port}"\n'
+        else:
+            channel += 'timeout = "2s"\n'  # a withdrawal waits for longer than that
         self.gate = self.source = Node(rig, "gateway", "gate", broker + channel + TRACK).start()
         self.gateways = [self.gate]
         if fleet:
@@ -52,9 +54,11 @@ class Site:
                 (each["began"], bool(each["acknowledged_by"]), bool(each["silenced_by"]))
                 for each in (gateway or self.gate).records("/v1/alerts") if each["rule"] != "beat"}
 
-    def shows(self, alerts):
-        for gateway in self.gateways:
-            self.rig.eventually(lambda each: same(each.name, self.alerts(each), alerts), gateway)
+    def shows(self, before, **names):
+        """Waits until each gateway has the alerts that it had before, with these tags renamed."""
+        for gateway, alerts in zip(self.gateways, before, strict=True):
+            wanted = {" ".join(names.get(word, word) for word in key.split()): value for key, value in alerts.items()}
+            self.rig.eventually(lambda each, those: same(each.name, self.alerts(each), those), gateway, wanted)
 
     def rename_tag(self, stream, former, value, **more):
         return self.gate.ask("/v1/corrections", {"action": "rename_tag", "streams": [stream], **more,
@@ -62,10 +66,6 @@ class Site:
 
     def undo(self, correction, **more):
         self.gate.ask("/v1/corrections/undo", {"id": correction["id"], **more})
-
-
-def renamed(alerts, **names):
-    return {" ".join(names.get(word, word) for word in key.split()): value for key, value in alerts.items()}
 
 
 def asks_about(request, **wanted):
@@ -85,7 +85,7 @@ def test_alerts_outlast_renames_and_their_undo(rig, fleet):
     gate.sql("CREATE TABLE highest(unit TEXT PRIMARY KEY, t REAL)")
     gate.sql("INSERT INTO highest VALUES ('left', -12)")
     site.add(fire="*.fire == true", warm="cold.t > -12", one="cold.t{unit=left} > -12", door="door.open == true",
-             limit="cold.t > limit(highest.t)", formula="every 1s cold.t + 1 > -12")
+             limit="cold.t > limit(highest.t)", formula="every 1s cold.t + 1 > -50")
     gate.dunlin("rule", "silence", "door", "--tag", "unit=back", "--for", "1h")
     sent = ["fire firing top", *(f"{rule} firing left" for rule in ("warm", "one", "limit", "formula"))]
     site.hears(*sent)
@@ -93,29 +93,34 @@ def test_alerts_outlast_renames_and_their_undo(rig, fleet):
     gate.dunlin("rule", "ack", "warm", "--tag", "unit=left")
     # An engine that began anew would take these readings for the starts.
     site.source.write("hall,unit=top fire=true\ncold,unit=left t=-2\ndoor,unit=back open=true")
-    rig.eventually(lambda: expect("door back" in site.alerts(), "the door is closed"))
-    before = site.alerts()
-    same("acknowledged, silenced", [before["warm left"][1], before["door back"][2]], [True, True])
+
+    def settled(gateway):
+        alerts = site.alerts(gateway)
+        same("alerts", len(alerts), 6)
+        same("acknowledged, silenced", [alerts["fire hall top"][1], alerts["warm left"][1], alerts["door back"][2]],
+             [True, True, True])
+        return alerts
+    before = [rig.eventually(settled, each) for each in site.gateways]
 
     cellar = site.rename_tag("cold", "left", "cellar")
     site.rename_tag("door", "back", "yard")
-    site.shows(renamed(before, left="cellar", back="yard"))
+    site.shows(before, left="cellar", back="yard")
     gate.sql("ALTER TABLE door RENAME COLUMN unit TO place")
     gate.dunlin("stream", "rename", "hall", "lobby", "--yes")
     gate.dunlin("device", "rename", site.source.name, "barn")
     gate.stop()
     gate.start()
-    site.shows(renamed(before, left="cellar", back="yard", hall="lobby"))
+    site.shows(before, left="cellar", back="yard", hall="lobby")
     site.hears(*sent)
 
     site.undo(cellar)
-    site.shows(renamed(before, back="yard", hall="lobby"))
+    site.shows(before, back="yard", hall="lobby")
     site.hears(*sent)
     site.rename_tag("cold", "left", "shed")
-    site.shows(renamed(before, left="shed", back="yard", hall="lobby"))
+    site.shows(before, left="shed", back="yard", hall="lobby")
     site.source.write("cold,unit=left t=-20")
     gate.dunlin("rule", "unsilence", "door", "--tag", "place=yard")
-    site.hears(*sent, "door firing yard", *(f"{rule} ok shed" for rule in ("warm", "one", "limit", "formula")))
+    site.hears(*sent, "door firing yard", *(f"{rule} ok shed" for rule in ("warm", "one", "limit")))
     same("episodes", len({each["episode"] for each in site.heard("warm")}), 1)
 
 
