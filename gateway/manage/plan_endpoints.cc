@@ -358,7 +358,8 @@ Result<json> post_name(const Context& context, const PlanWriter& plan,
     DUNLIN_TRY(check_new_name(context, report, devices, id, name));
   if (!confirm) {
     DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
-    DUNLIN_ASSIGN(Unfollowed unfollowed, unfollowed_by(reader, {former, name}));
+    DUNLIN_ASSIGN(Unfollowed unfollowed,
+                  unfollowed_by(reader, {former, name, devices.former_names(former)}));
     for (const ResentAlert& each : context.find<ResentAlerts>()->list()) {
       if (each.node == id) unfollowed.rules.insert(each.rule);
     }

@@ -129,10 +129,15 @@ SELECT type, name, sql FROM tables.dunlin_schema WHERE name NOT GLOB 'fleet_*')s
 Result<Unfollowed> unfollowed_by(query::Reader& reader, const DeviceRename& rename) {
   DUNLIN_ASSIGN(const auto all, read_rule_texts(reader));
   Unfollowed found;
+  std::vector<std::string> other_names = rename.earlier;
+  const bool returns = std::erase(other_names, rename.name) > 0;
+  other_names.push_back(rename.former);
   for (const auto& [rule, texts] : all) {
-    // A limit follows a former name, unless the new name has a row.
+    // A limit follows a former name, unless the new name has a row that did not count before.
     if (texts.sql.empty()) {
-      texts.check_tables(reader, rule, {rename.name}, found);
+      Unfollowed others;
+      texts.check_tables(reader, rule, other_names, others);
+      if (!returns || !others.empty()) texts.check_tables(reader, rule, {rename.name}, found);
       continue;
     }
     texts.check_tables(reader, rule, {rename.former, rename.name}, found);

@@ -51,6 +51,7 @@ Result<std::map<std::string, RuleTexts>> read_rule_texts(query::Reader& reader);
 
 struct DeviceRename {
   std::string former, name;
+  std::vector<std::string> earlier = {};  // the names that it had before `former`
 };
 Result<Unfollowed> unfollowed_by(query::Reader& reader, const DeviceRename& rename);
 

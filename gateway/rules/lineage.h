@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <limits>
 #include <map>
 #include <string>
@@ -68,7 +69,7 @@ class Lineage {
 
   // What the renames since a time have done to a series that a rule watches, or has watched.
   struct Move {
-    enum class Kind {
+    enum class Kind : std::uint8_t {
       follows,
       tangled,   // it is joined with another, or split
       selected,  // the rule watches other values of it than before

@@ -58,8 +58,9 @@ class AlertNames {
   // Returns the `series` of the row that a present series has, or will get.
   std::string row_of(const fleet::AlertKey& present, const rules::Condition& condition,
                      bool has_episode = true) const;
-  // Returns the rows of the last update() under the present keys.
+  // Returns the rows of the last update() under the present keys. The result may be `rows`.
   const fleet::NotifiedAlerts& by_present_keys(const fleet::NotifiedAlerts& rows) const {
+    // NOLINTNEXTLINE(bugprone-return-const-ref-from-parameter): spares a copy in each pass
     return lineage_ == nullptr ? rows : present_;
   }
 
