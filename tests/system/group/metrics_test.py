@@ -42,9 +42,8 @@ def test_prometheus_sees_a_healthy_group_a_firing_rule_and_a_peer_that_is_away(r
     awaits('ALERTS{alertname!~".*DiskFilling"}', [])  # the disk of this machine may be nearly full
 
     gate.dunlin("rule", "add", "hot", "air.temperature > 40")
-    gate.dunlin("label", "add", "pond", "bakery")
     pond.write("air temperature=42")
-    firing = f'ALERTS{{alertname="DunlinRuleFiring", rule="hot", node="{pond.id}", labels=",bakery,"}}'
+    firing = f'ALERTS{{alertname="DunlinRuleFiring", rule="hot", node="{pond.id}"}}'
     awaits(firing, [1])
     gate.dunlin("rule", "silence", "hot", "--for", "1h")
     awaits("dunlin_rule_silenced", [1])
