@@ -223,9 +223,9 @@ TEST(Metrics, ListsAtMostNodesMaxAndCountsTheOthers) {
   s.nodes[1].last_seen = 0;
   const std::string page = page_of(s, 2);
   expect_samples(page, {R"(dunlin_node_lag_seconds{node="000a"} 61.5)",
-                        R"(dunlin_node_lag_seconds{node="000b"} 5)", "dunlin_nodes_unlisted 1",
+                        R"(dunlin_node_lag_seconds{node="000c"} 601)", "dunlin_nodes_unlisted 1",
                         R"(dunlin_lag_seconds_max{cell="south"} 601)"});
-  EXPECT_EQ(page.find(R"({node="000c"})"), std::string::npos);
+  EXPECT_EQ(page.find(R"({node="000b"})"), std::string::npos);
   EXPECT_EQ(page.find(R"(last_seen_timestamp_seconds{node="000a"})"), std::string::npos)
       << "never seen: no time to show";
 }
