@@ -22,7 +22,7 @@ std::pair<std::string, UtcMicros> key_and_time(const std::string& series) {
 std::string series_for_row(const ManagedRule& rule, const Lineage& lineage,
                            const fleet::AlertKey& row) {
   const auto [marked, time] = key_and_time(row.series);
-  const std::string key = Backlogs::series_in(marked);
+  std::string key = Backlogs::series_in(marked);
   const Lineage::Keys keys = lineage.present({*rule.condition, row.node, key}, time);
   const Result<NodeId> node = NodeId::from_string(row.node);
   const auto instance = node.ok() ? rule.instances.find(*node) : rule.instances.end();
