@@ -55,7 +55,8 @@ class Dashboards : public testing::Test {
     // Start the gateway first, because it learns clock differences only from nodes that connect
     // later.
     const std::vector<std::string> readings{"DUNLIN_HTTP__READINGS=numbers.*"};
-    test::Member& first = fleet_->add_gateway({.name = "gate-1", .environment = readings});
+    test::Member& first =
+        fleet_->add_gateway({.name = "gate-1", .manages = true, .environment = readings});
     DUNLIN_ASSERT_OK(first.start());
     ASSERT_TRUE(eventually([&] { return !first.events("broker_connected").empty(); }));
     for (const auto& agent : fleet_->agents()) DUNLIN_ASSERT_OK(agent->start());
