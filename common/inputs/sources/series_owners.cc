@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/telemetry/log.h"
+#include "common/core/log/points.h"
 #include "common/formats/text.h"
 #include "common/ingest/streams.h"
 #include "common/inputs/cleaning/recent_messages.h"
@@ -185,6 +186,9 @@ void SeriesOwners::recognise(std::vector<ConfiguredInput>& all, const std::strin
       Known* const known = find(input.number);
       if (known == nullptr || input.address.empty()) continue;
       known->guarded = !input.joins_sources;
+      // Under the last release, an input may have had sensors that we do not know.
+      known->awaits_tagged = input.tags_sensors && (!has_delivered(input) ||
+                                                    owners_.contains(delivery_claim(input.number)));
       known->streams = input.input ? input.input->known_streams() : std::vector<std::string>();
       known->names_streams = known->streams.empty() && input.stream == input.type;
       if (known->streams.empty()) known->streams = {input.stream};
@@ -344,17 +348,20 @@ const SeriesOwners::Known* SeriesOwners::guard_of_field(const StreamSchema& sche
 bool SeriesOwners::is_other_sensor(const TokenWrite& write, std::size_t row) {
   // The value would wait in the rules for a sensor that the input has not heard yet.
   if (write.rows.time(row) > write.now + kTokenLeadMax.count()) return false;
+  bool has_tag = false;
   std::vector<std::uint64_t> subsets{stable_hash(write.schema.name)};
   for (std::size_t i = 0; i < write.rows.fields(); ++i) {
     const Field& field = write.schema.fields[i];
     const std::uint64_t share = tag_share(field, write.rows, write.rows.cell(row, i));
     if (share == 0) continue;
+    has_tag = has_tag || field.name != kDatabaseTag;
     if (guard_of(subject_claim(write.schema.name + "." + field.name)) != nullptr) return false;
     if (guard_of(tag_claim(write.schema, field)) == nullptr) continue;
     if (subsets.size() >= 1U << kSensorTagsMax) return false;
     for (std::size_t n = subsets.size(), at = 0; at < n; ++at)
       subsets.push_back(subsets[at] + share);
   }
+  if (!has_tag && guard_of(stream_claim(write.schema.name)) == nullptr) return false;
   return std::ranges::none_of(
       subsets, [&](std::uint64_t series) { return guard_of(series_claim(series)) != nullptr; });
 }
@@ -393,12 +400,12 @@ Result<void> SeriesOwners::admit(const TokenWrite& write,
   }
   const Known* const input = guard_of_stream(schema.name);
   if (input == nullptr) return {};
-  const bool knows_sensors =
-      guard_of(stream_claim(schema.name)) != nullptr && input->claims < kClaimsMax;
+  const bool has_sensors = guard_of(stream_claim(schema.name)) != nullptr;
+  const bool is_open = has_sensors ? input->claims < kClaimsMax : input->awaits_tagged;
   for (std::size_t row = 0; row < write.rows.size(); ++row) {
     if (const Known* const owner = guard_of_field(schema, write.rows, row))
       return refusal_of_token(schema, owner->id);
-    if (!was_first && !(knows_sensors && is_other_sensor(write, row)))
+    if (!was_first && !(is_open && is_other_sensor(write, row)))
       return refusal_of_token(schema, input->id);
   }
   return {};

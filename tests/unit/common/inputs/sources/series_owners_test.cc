@@ -124,7 +124,10 @@ TEST_F(SeriesOwnersTest, ATokenCannotTakeAStreamBeforeItsFirstReading) {
   start(poller("a", "stream = 'meter'") +
         "[[input]]\ntype = 'mqtt'\nurl = 'mqtt://a'\ntopics = ['hall/{id}', 'any/+']\n");
   EXPECT_FALSE(admits("meter", {}));
-  EXPECT_FALSE(admits("hall", {{"id", "door"}}));
+  EXPECT_FALSE(admits("meter", {{"id", "door"}}));
+  EXPECT_FALSE(admits("hall", {{"_db", "home"}}));
+  EXPECT_FALSE(admits("hall", {{"id", "door"}}, "power", kUtcDay));
+  EXPECT_TRUE(admits("hall", {{"id", "door"}})) << "another sensor, until the input stores it";
   EXPECT_TRUE(admits("mqtt", {}));
   EXPECT_TRUE(admits("any/a", {}));
 }
