@@ -21,9 +21,9 @@ std::string_view detector_field(std::string_view name);
 // Returns 1 for a word such as "ON" or "wet", 0 for its opposite, and nothing for other texts.
 std::optional<double> detector_state(std::string_view word);
 
-// Returns whether a detector may send this number to say that it does not know its state.
+// Returns whether a detector may send this number for a test, a fault or an unknown state.
 inline bool means_unknown(double number) {
-  return number == -1 || number == 255 || number == 65535;
+  return number == -1 || number == 2 || number == 3 || number == 255 || number == 65535;
 }
 
 // Returns whether a number shows that its series has more than two states.

@@ -63,7 +63,7 @@ TEST_F(DetectorRule, TakesEachSpellingOfItsOwnField) {
 }
 
 TEST_F(DetectorRule, AnUnknownStateNeitherEndsAnAlarmNorBlindsTheRule) {
-  for (const SqlValue& unknown : std::vector<SqlValue>{"unavailable", "", 255.0, -1.0}) {
+  for (const SqlValue& unknown : std::vector<SqlValue>{"unavailable", "", 255.0, -1.0, 2.0}) {
     EXPECT_EQ(send(1.0), "firing");
     EXPECT_EQ(send(unknown), "firing");
     EXPECT_NE(engine_.problem(), "");
