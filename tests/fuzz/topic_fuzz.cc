@@ -1,6 +1,6 @@
 // Parses MQTT topics, filters, stream templates, broker URLs and field specifications.
 #include "common/formats/field_spec.h"
-#include "common/inputs/drivers/mqtt/mqtt.h"
+#include "common/inputs/drivers/mqtt/topic_pattern.h"
 #include "common/node/topics.h"
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/node/transport/topic_filter.h"

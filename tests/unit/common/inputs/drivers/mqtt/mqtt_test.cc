@@ -8,6 +8,7 @@
 #include <functional>
 #include <random>
 
+#include "common/inputs/drivers/mqtt/topic_pattern.h"
 #include "common/node/transport/mqtt/session_events.h"
 #include "dunlin/transport.h"
 #include "tests/support/eventually.h"
