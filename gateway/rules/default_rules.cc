@@ -15,11 +15,71 @@ namespace dunlin::gateway {
 namespace {
 
 constexpr Duration kLookEvery = std::chrono::seconds(2);
-// A device chooses the names of its streams, so it must not get any number of rules.
+// A device chooses the names of its streams, so it must not get any number of rules of a kind.
 constexpr std::size_t kDefaultRulesMax = 20;
 // The search for a detector also passes the series of its stream that lack the field.
 constexpr std::size_t kSeriesMax = 10'000;
-const std::string kBattery = "low-battery-";  // and the name of a stream
+
+// A kind of rule that names its stream, because the field may mean something else in other streams.
+struct StreamRule {
+  std::string_view name;    // without `preset`, the name of the stream follows
+  std::string_view preset;  // the only stream that gets the rule, as it was first called
+  std::string_view field;
+  std::string_view test = "== true";
+
+  std::string condition(const std::string& stream) const {
+    return stream + "." + std::string(field) + " " + std::string(test);
+  }
+  std::string present(std::string_view stream, const series::Corrections& corrections) const {
+    return present_name({std::string(stream), std::string(field)}, corrections).stream;
+  }
+};
+// A field gets the first kind that suits it.
+constexpr StreamRule kStreamRules[] = {{"gas-leak", "zigbee2mqtt", "gas"},
+                                       {"carbon-monoxide", "zigbee2mqtt", "carbon_monoxide"},
+                                       {"esphome-gas-leak", "esphome", "gas_alarm"},
+                                       {"esphome-carbon-monoxide", "esphome", "co_alarm"},
+                                       {"carbon-monoxide-", "", "carbon_monoxide"},
+                                       {"flood-", "", "flood"},
+                                       {"low-battery-", "", "battery", "< 10 until > 20"}};
+
+// Returns null for the name of any other rule.
+const StreamRule* stream_rule_named(std::string_view name) {
+  for (const StreamRule& kind : kStreamRules) {
+    if (kind.preset.empty() ? name.starts_with(kind.name) : name == kind.name) return &kind;
+  }
+  return nullptr;
+}
+
+// Returns whether a stream has the field, and it means what the rule takes it for.
+bool has_field_for(const StreamRule& kind, const series::Catalog::Stream& stream) {
+  bool found = false;
+  for (const series::Catalog::Shape* const shape : stream.shapes) {
+    const auto field = std::ranges::find(shape->fields, kind.field, &Field::name);
+    if (field == shape->fields.end()) continue;
+    if (kind.field == "battery") {
+      if (!field->unit.empty() && field->unit != "%") return false;
+      found = found || field->unit == "%";
+    } else if (kind.field == "flood") {
+      // A Shelly Flood reports both to a URL. Alone, the name may stand for a lamp or a pump.
+      found = found || std::ranges::count(shape->fields, "batV", &Field::name) > 0;
+    } else {
+      found = found || field->type == FieldType::boolean;
+    }
+  }
+  return found;
+}
+
+// Returns whether a stored condition is that of a due rule, or includes it.
+bool serves_for(const std::string& stored, const std::pair<const std::string, std::string>& due,
+                const series::Corrections& corrections) {
+  const StreamRule* const kind = stream_rule_named(due.first);
+  if (kind == nullptr || stored == due.second) return stored == due.second;
+  const std::string end = kind->condition("");
+  if (!stored.ends_with(end)) return false;
+  const std::string stream = stored.substr(0, stored.size() - end.size());
+  return stream == "*" || kind->condition(kind->present(stream, corrections)) == due.second;
+}
 
 // Returns the conditions by the names of their rules.
 std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
@@ -28,7 +88,6 @@ std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
   std::map<std::string, std::string> found;
   for (const auto& [name, stream] : catalog.streams()) {
     if (is_internal_stream(name)) continue;
-    std::set<std::string> battery_units;
     for (const series::Catalog::Shape* const shape : stream.shapes) {
       for (const Field& field : shape->fields) {
         const bool may_be_flag = field.type == FieldType::boolean ||
@@ -37,19 +96,17 @@ std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
           if (may_be_flag && rules::detector_field(field.name) == alarm)
             found[rule] = "*." + std::string(alarm) + " == true";
         }
-        // In other streams, these names may stand for a burner, a meter or a concentration.
-        if (field.type == FieldType::boolean && name == "zigbee2mqtt") {
-          if (field.name == "gas") found["gas-leak"] = "zigbee2mqtt.gas == true";
-          if (field.name == "carbon_monoxide")
-            found["carbon-monoxide"] = "zigbee2mqtt.carbon_monoxide == true";
-        }
-        if (field.name == "battery") battery_units.insert(field.unit);
       }
     }
-    // Another stream may have its `battery` in volts, so each stream gets a rule of its own.
-    battery_units.erase("");
-    if (battery_units == std::set<std::string>{"%"} && api::is_name_in_plan(kBattery + name))
-      found[kBattery + name] = name + ".battery < 10 until > 20";
+    std::set<std::string_view> taken;
+    for (const StreamRule& kind : kStreamRules) {
+      if (!has_field_for(kind, stream) ||
+          (!kind.preset.empty() && kind.present(kind.preset, catalog.corrections()) != name))
+        continue;
+      const std::string rule = std::string(kind.name) + (kind.preset.empty() ? name : "");
+      if (taken.insert(kind.field).second && api::is_name_in_plan(rule))
+        found[rule] = kind.condition(name);
+    }
   }
   return found;
 }
@@ -110,27 +167,32 @@ Result<bool> DefaultRules::add_due() {
     return {Errc::backpressure, "the tables may lack a deletion"};
   const UtcMicros now = utc_now();
   DUNLIN_ASSIGN(const fleet::Plan plan, fleet::read_plan(context_.config().database.data_dir, now));
-  std::size_t count = 0;
+  std::map<const StreamRule*, std::size_t> counts;
   for (auto [row, end] = plan.settings.equal_range(fleet::kDefaultRulesScope); row != end; ++row) {
     const std::string& name = row->second.key;
     due.erase(name);
+    const StreamRule* const kind = stream_rule_named(name);
+    ++counts[kind];
+    if (kind == nullptr) continue;
     // A rule follows the rename of its stream.
-    if (name.starts_with(kBattery))
-      due.erase(kBattery +
-                present_name({name.substr(kBattery.size()), "battery"}, corrections).stream);
-    ++count;
+    const std::string first = kind->condition(kind->preset.empty() ? name.substr(kind->name.size())
+                                                                   : std::string(kind->preset));
+    std::erase_if(due, [&](const auto& rule) { return serves_for(first, rule, corrections); });
   }
   for (const fleet::Plan::ScopedRule& each : plan.rules) {
     // The owner's own rule serves as well.
-    std::erase_if(due, [&each](const auto& rule) {
+    std::erase_if(due, [&](const auto& rule) {
       return each.rule.name == rule.first ||
-             (each.scope == "fleet" && each.rule.condition == rule.second);
+             (each.scope == "fleet" && serves_for(each.rule.condition, rule, corrections));
     });
   }
   bool waits = false;
   for (const auto& [name, text] : due) {
-    DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(text));
-    if (name.starts_with(kBattery) && count >= kDefaultRulesMax) continue;
+    // A stream whose name fits no condition must not keep the other rules away.
+    const Result<rules::Condition> parsed = rules::Condition::parse(text);
+    std::size_t& count = counts[stream_rule_named(name)];
+    if (!parsed.ok() || count >= kDefaultRulesMax) continue;
+    const rules::Condition& condition = *parsed;
     // A rule for an imported history would match no series.
     DUNLIN_ASSIGN(const rules::LastValues recent,
                   rules::read_last_values(reader, {.condition = condition,
