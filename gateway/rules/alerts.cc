@@ -206,7 +206,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   const Instant now = report.now.mono;
   horizon_ = horizon_of(report);
   if (has("fleet_alerts")) DUNLIN_TRY(reread_notified(now));
-  note_default_channels();
+  DUNLIN_TRY(note_default_channels());
   if (has("fleet_silences") || rules_changed) {
     DUNLIN_ASSIGN(silences_, fleet::read_silences(options_.data_dir));
   }
@@ -296,7 +296,7 @@ Result<void> Alerts::reread_notified(Instant now) {
   return {};
 }
 
-void Alerts::note_default_channels() {
+Result<void> Alerts::note_default_channels() {
   for (const auto& [name, rule] : manager_.rules()) {
     for (const std::string& channel : rule.channels) {
       if (!rule.has_default_channels() || !notifiers_.contains(channel)) continue;
@@ -305,6 +305,15 @@ void Alerts::note_default_channels() {
         notified_[key] = unrecorded_[key] = {.recorded = manager_.nodes().now.utc};
     }
   }
+  // A customer's channel must not become a default channel again when its last rule goes.
+  for (const auto& [channel, notifier] : notifiers_) {
+    const fleet::AlertKey key = default_since_key(channel);
+    if (!notified_.contains(key) || !serves_only_some(manager_.rules(), channel)) continue;
+    DUNLIN_TRY(fleet::forget_alert(tables_, key));
+    notified_.erase(key);
+    unrecorded_.erase(key);
+  }
+  return {};
 }
 
 Result<void> Alerts::record(Instant now) {

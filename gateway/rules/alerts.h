@@ -63,7 +63,7 @@ class Alerts {
   void withdraw_retired();
   Result<void> reread_notified(Instant now);
   // Records since when each channel of this gateway has been a default channel.
-  void note_default_channels();
+  Result<void> note_default_channels();
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);
   // Deletes the oldest rows about series that have ended, if the table has many of them.

@@ -6,7 +6,8 @@
 namespace dunlin::gateway {
 
 void give_default_channels(std::map<std::string, ManagedRule>& rules,
-                           const std::set<std::string>& existing) {
+                           const std::set<std::string>& existing,
+                           const std::set<std::string>& former) {
   // A channel that only rules for some devices name may be a customer's.
   std::set<std::string> of_fleet, unnamed = existing;
   for (const auto& [name, rule] : rules) {
@@ -16,9 +17,12 @@ void give_default_channels(std::map<std::string, ManagedRule>& rules,
       if (rule.row.scope == "fleet" && existing.contains(channel)) of_fleet.insert(channel);
     }
   }
-  const std::set<std::string>& chosen = !of_fleet.empty()      ? of_fleet
-                                        : existing.size() == 1 ? existing
-                                                               : unnamed;
+  std::set<std::string> chosen = !of_fleet.empty()      ? of_fleet
+                                 : existing.size() == 1 ? existing
+                                                        : unnamed;
+  for (const std::string& channel : former) {
+    if (unnamed.contains(channel)) chosen.insert(channel);
+  }
   for (auto& [name, rule] : rules) {
     if (!rule.has_default_channels()) continue;
     rule.channels.assign(chosen.begin(), chosen.end());
@@ -26,6 +30,16 @@ void give_default_channels(std::map<std::string, ManagedRule>& rules,
       rule.problems.emplace_back(
           "it notifies nobody, because each channel serves only some devices; give it a channel");
   }
+}
+
+bool serves_only_some(const std::map<std::string, ManagedRule>& rules, const std::string& channel) {
+  bool is_named = false;
+  for (const auto& [name, rule] : rules) {
+    if (std::ranges::count(rule.channels, channel) == 0) continue;
+    if (rule.row.scope == "fleet" || rule.has_default_channels()) return false;
+    is_named = true;
+  }
+  return is_named;
 }
 
 bool gets_problems(const std::map<std::string, ManagedRule>& rules, const std::string& channel) {

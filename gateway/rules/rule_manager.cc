@@ -367,7 +367,7 @@ void RuleManager::follow_channels() {
     for (const std::string& capability : each.speaks->capabilities)
       existing.merge(announced_channels(capability));
   }
-  give_default_channels(rules_, existing);
+  give_default_channels(rules_, existing, default_channels_);
 }
 
 void RuleManager::observe_broker() {

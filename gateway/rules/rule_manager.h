@@ -81,7 +81,8 @@ class RuleManager {
   // Returns the names of series, as of the last update(). It is never null.
   const std::shared_ptr<const Lineage>& lineage() const { return lineage_; }
   // Takes the rows of fleet_alerts. A rule whose series are renamed stays with the gateways where
-  // one of them has sent its messages, so that all agree on the evaluator.
+  // one of them has sent its messages, so that all agree on the evaluator. The rows also tell the
+  // former default channels.
   void note_notified(const fleet::NotifiedAlerts& notified);
   // Returns whether the tables have a rename that the last update() did not know.
   bool lacks_rename();
@@ -159,6 +160,7 @@ class RuleManager {
   const OwnInputs own_inputs_;
   std::map<std::string, ManagedRule> rules_;
   std::set<std::string> own_channels_;
+  std::set<std::string> default_channels_;  // those with a row of default_since_key()
   std::uint64_t view_version_ = 0;
   node::NodeReport nodes_;
   series::Replacements replacements_;

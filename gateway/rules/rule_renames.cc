@@ -3,6 +3,7 @@
 
 #include "common/base/time/wall_clock.h"
 #include "gateway/renames/corrected_rules.h"
+#include "gateway/rules/default_channels.h"
 #include "gateway/rules/rule_manager.h"
 
 namespace dunlin::gateway {
@@ -46,12 +47,15 @@ Result<std::shared_ptr<const series::Corrections>> RuleManager::list_rules(const
 
 void RuleManager::note_notified(const fleet::NotifiedAlerts& notified) {
   const auto before = std::exchange(evaluated_at_, {});
+  const auto defaults_before = std::exchange(default_channels_, {});
   for (const auto& [key, alert] : notified) {
+    if (key == default_since_key(key.channel)) default_channels_.insert(key.channel);
     if (alert.evaluator != "gateway" || alert.state == rules::State::withdrawn) continue;
     UtcMicros& time = evaluated_at_[{key.rule, key.node}];
     time = std::max(time, alert.recorded);
   }
-  if (evaluated_at_ != before) view_version_ = 0;  // see is_current()
+  if (evaluated_at_ != before || default_channels_ != defaults_before)
+    view_version_ = 0;  // see is_current()
 }
 
 bool RuleManager::needs_lineage(const ManagedRule& rule, const std::string& node) const {

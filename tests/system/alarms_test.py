@@ -69,12 +69,22 @@ def test_default_rules_come_once(rig):
 
 def test_detectors_of_gas_get_rules_and_a_burner_gets_none(rig):
     home = Home(rig)
-    home.write("boiler gas=true,carbon_monoxide=1i", "boiler", 1)
-    home.gate.write("zigbee2mqtt,sensor=hall carbon_monoxide=true,gas=true")
+    home.write("boiler gas=true,carbon_monoxide=1i,flood=true\nzigbee2mqtt,sensor=hall t=20", "zigbee2mqtt", 1)
+    home.gate.dunlin("stream", "rename", "zigbee2mqtt", "zb", "--yes")
+    home.gate.write("zigbee2mqtt,sensor=hall carbon_monoxide=true,gas=true\ncellar carbon_monoxide=true\n"
+                    "esphome gas_alarm=true,co_alarm=true\nsump flood=1,batV=2.9")
+    wanted = {"carbon-monoxide": "zb.carbon_monoxide == true", "gas-leak": "zb.gas == true",
+              "carbon-monoxide-cellar": "cellar.carbon_monoxide == true", "flood-sump": "sump.flood == true",
+              "esphome-gas-leak": "esphome.gas_alarm == true", "esphome-carbon-monoxide": "esphome.co_alarm == true"}
+    home.has("state", **dict.fromkeys(wanted, "firing"))
     home.hears("carbon-monoxide", "firing hall")
     home.hears("gas-leak", "firing hall")
-    same("the rules", home.rules("condition"),
-         {"carbon-monoxide": "zigbee2mqtt.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true"})
+    same("the rules", home.rules("condition"), wanted)
+
+    home.gate.dunlin("stream", "rename", "cellar", "basement", "--yes")
+    home.gate.write("hall water_leak=true")
+    home.hears("water-leak", "firing")
+    same("the rules after a rename", set(home.rules()), {*wanted, "water-leak"})
     expect("boiler" not in str(home.gate.ask("/v1/alerts")), "the boiler raises an alarm")
 
 
@@ -151,20 +161,24 @@ def test_default_rules_follow_the_channels_until_somebody_edits_them(rig):
     smoke_has("notify", "mail,phone")
 
     gate.dunlin("rule", "add", "warm", "freezer.t > 0", "--notify", "mail")
-    smoke_has("notify", "mail")
     gate.stop()
     gate.start()
+    smoke_has("notify", "mail,phone")
+    gate.ask("/v1/rules/oven", {"condition": "oven.t > 300", "scope": "label:bakery", "notify": "phone"}, method="PUT")
+    smoke_has("notify", "mail")
     gate.write("hall smoke=0")
     hears("phone", "firing hall", "ok hall")
     hears("mail", "firing hall", "ok hall")
     gate.write("hall smoke=1")
     hears("mail", "firing hall", "ok hall", "firing hall")
     hears("phone", "firing hall", "ok hall")
+    gate.dunlin("rule", "remove", "oven")
+    smoke_has("notify", "mail")
 
     # The console undoes a deletion like this.
     gate.ask("/v1/rules/smoke", gate.ask("/v1/rules/smoke", method="DELETE")["removed"], method="PUT")
     gate.dunlin("rule", "add", "warm", "freezer.t > 0", "--notify", "phone")
-    smoke_has("notify", "phone")
+    smoke_has("notify", "mail,phone")
     gate.dunlin("rule", "add", "smoke", "*.smoke == true")
     smoke_has("notify", "")
 

@@ -15,11 +15,12 @@ class DefaultChannels : public testing::Test {
     rules_.emplace(row.rule.name, ManagedRule{row, rules::Condition(), channels_in(row.notify)});
   }
   std::vector<std::string> chosen_of(const std::set<std::string>& existing) {
-    give_default_channels(rules_, existing);
+    give_default_channels(rules_, existing, former_);
     return rules_.at("smoke").channels;
   }
 
   std::map<std::string, ManagedRule> rules_;
+  std::set<std::string> former_;
 };
 
 TEST_F(DefaultChannels, AreThoseOfTheFleetsRulesIfTheyExist) {
@@ -35,6 +36,15 @@ TEST_F(DefaultChannels, SpareACustomersChannelUnlessItIsTheOnlyOne) {
   EXPECT_THAT(chosen_of({"baker", "ops"}), ElementsAre("ops"));
   EXPECT_THAT(chosen_of({"baker"}), ElementsAre("baker"));
   EXPECT_FALSE(gets_problems(rules_, "baker"));
+}
+
+TEST_F(DefaultChannels, StayUnlessTheyAreRemovedOrServeOnlySomeDevices) {
+  former_ = {"baker", "gone", "phone"};
+  add({{"doorbell", "", ""}, "fleet", "lamp"});
+  add({{"warm", "", ""}, "label:bakery", "baker"});
+  EXPECT_THAT(chosen_of({"baker", "lamp", "mail", "phone"}), ElementsAre("lamp", "phone"));
+  EXPECT_TRUE(serves_only_some(rules_, "baker"));
+  EXPECT_FALSE(serves_only_some(rules_, "phone"));
 }
 
 TEST_F(DefaultChannels, AreAProblemIfNoChannelSuits) {
