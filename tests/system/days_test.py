@@ -117,7 +117,6 @@ class Story:
         for name in list(self.rig.running):
             self.rig.kill(name)
         alerts, faults = self.history.alerts(self.rig.folder / "history.json"), []
-        __import__("shutil").copy(self.rig.folder / "history.json", f"/tmp/h/days-b/{self.watcher.name}.json")
         for alarm in self.alarms:
             alert = next((each for each in alerts if alarm.labels.items() <= each[0].items()), None)
             if alert:

@@ -11,6 +11,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/fleet/silent_sensors.h"
 #include "common/query/query.h"
+#include "common/series/corrections/correction.h"
 #include "common/series/metadata.h"
 
 namespace dunlin::api {
@@ -25,11 +26,41 @@ bool says_problem(const replication::NodeStatus& node, std::string_view code) {
   return std::ranges::count(node.inputs.problems, code, &replication::Vector::Problem::code) > 0;
 }
 
+// Returns the names that queries have for a sensor. Its device knows nothing of renames.
+SilenceWatch::Sensor sensor_after_renames(SilenceWatch::Sensor sensor,
+                                          const series::Corrections& corrections) {
+  using Action = series::Correction::Action;
+  Tags tags = tags_from_json(sensor.tags).value_or(Tags());
+  for (const series::Correction& each : corrections) {
+    if (each.undone || !each.is_standing() || std::ranges::count(each.streams, sensor.stream) == 0)
+      continue;
+    if (each.action == Action::rename_stream) sensor.stream = each.new_name;
+    if (!each.nodes.empty() && std::ranges::count(each.nodes, sensor.node.to_string()) == 0)
+      continue;
+    if (!series::matches(tags, each.tags)) continue;
+    for (auto& tag : tags) {
+      if (each.action == Action::rename_field && tag.first == each.old_name)
+        tag.first = each.new_name;
+    }
+    for (const series::Correction::Assignment& set : each.set) {
+      const series::Correction::Column* const column = each.column(set.column);
+      if (column == nullptr) continue;
+      std::erase_if(tags, [&](const auto& tag) { return tag.first == column->declared; });
+      if (!set.value.empty()) tags.emplace_back(column->declared, set.value);
+    }
+  }
+  std::ranges::sort(tags);
+  if (!sensor.tags.empty()) sensor.tags = tags_json(tags);
+  return sensor;
+}
+
 }  // namespace
 
 SilenceWatch::LastReading SilenceWatch::stored_in(const std::string& database) {
-  return [database](const Sensor& sensor,
+  return [database](const Sensor& written,
                     const std::string& device) -> Result<std::optional<UtcMicros>> {
+    DUNLIN_ASSIGN(const auto corrections, series::CorrectionWatch(database).get(Duration()));
+    const Sensor sensor = sensor_after_renames(written, *corrections);
     DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database));
     const SqlValues values{sensor.stream, sensor.node.to_string(), sensor.tags};
     query::QueryLimits limits;
