@@ -72,6 +72,17 @@ void Alerts::follow_backlogs() {
           .front();
     });
   }
+  backlogs_.offer_open([this](const Backlogs::Key& key, const Backlogs::Found& open) {
+    const auto rule = manager_.rules().find(key.rule);
+    if (rule == manager_.rules().end() || !rule->second.condition.ok()) return true;
+    const auto instance = rule->second.instances.find(key.node);
+    if (instance == rule->second.instances.end()) return !rule->second.query;
+    const Watched watched{rule->second, key.node, instance->second, key.series};
+    if (wording_.is_retired(watched.named())) return true;
+    // The entry goes once the rule shows the episode, so that nothing says `ok` before.
+    if (manager_.begin_late(rule->second, key.node, key.series, open.episodes[0])) return false;
+    return silence_of(watched, manager_.nodes().now.utc) != nullptr;
+  });
   backlogs_.forget_if([this](const Backlogs::Key& key, const Backlogs::Found&) {
     bool is_owed = false;
     visit_backlog(key, [&](const Watched& watched) {

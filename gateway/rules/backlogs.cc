@@ -123,6 +123,8 @@ std::string Backlogs::series_in(const std::string& series) {
 void Backlogs::rename(const std::function<std::string(const Key&)>& present) {
   for (auto& [key, found] : std::exchange(found_, {}))
     found_.try_emplace({key.rule, key.node, present(key)}, std::move(found));
+  for (auto& [key, open] : std::exchange(open_, {}))
+    open_.try_emplace({key.rule, key.node, present(key)}, std::move(open));
 }
 
 void Backlogs::hear(const fleet::NotifiedAlerts& notified, UtcMicros now) {
@@ -158,11 +160,16 @@ void Backlogs::update(const Rules& rules, const std::function<bool(const Managed
   hear(notified, now.utc);
   if (running_.valid() && running_.wait_for(Duration()) == std::future_status::ready)
     finish(rules, report);
-  forget_if([&](const Key& key, const Found& found) {
+  const auto is_outdated = [&](const Key& key, const Found& found) {
     const auto rule = rules.find(key.rule);
     return rule == rules.end() || !rule->second.condition.ok() ||
            rule->second.condition_text() != found.condition;
+  };
+  forget_if(is_outdated);
+  offer_open([&](const Key& key, const Found& open) {
+    return is_outdated(key, open) || fires_live(rules.at(key.rule), key);
   });
+  updated_at_ = now.mono;
   std::erase_if(problems_, [&](const auto& each) {
     return now.mono > each.second.first + kSearchProblemLasts;
   });
@@ -255,12 +262,16 @@ void Backlogs::keep(const ManagedRule& rule, const BacklogEpisodes& result,
     if (job_.nodes.contains(node.node))
       skews[node.node] = std::chrono::abs(node.skew.value_or(Duration()));
   }
+  const auto is_replaced = [&](const Key& key, const Found& found) {
+    return key.rule == rule.name() && job_.nodes.contains(key.node) &&
+           found.searched_at != now.mono;
+  };
   for (const auto& [id, series] : result) {
     const Key key{rule.name(), NodeId::from_string(id.node).value_or(NodeId()), id.key};
     if (!job_.nodes.contains(key.node)) continue;
     std::vector<PastEpisode> episodes = series.episodes;
     if (!episodes.empty() && episodes.back().ended == 0) {
-      // The reading that ends this episode need not be late, and no evaluator will report the end.
+      // The reading that ends this episode need not be late, and no evaluator may report the end.
       if (Backlog& backlog = backlogs_.at(key.node); !fires_live(rule, key)) {
         if (backlog.from == kLatestUtc) {
           backlog.awaits_reading = true;
@@ -268,6 +279,9 @@ void Backlogs::keep(const ManagedRule& rule, const BacklogEpisodes& result,
               now.mono + std::min((now.mono - backlog.grown_at) / 4, kBacklogWaitMax);
         }
         backlog.from = std::min(backlog.from, episodes.back().began);
+        const Instant since = open_.contains(key) ? open_.at(key).since : now.mono;
+        if (open_.size() < kKeptSeriesMax || open_.contains(key))
+          open_[key] = {series.device, rule.condition_text(), {episodes.back()}, since, now.mono};
       }
       episodes.pop_back();
     }
@@ -284,10 +298,12 @@ void Backlogs::keep(const ManagedRule& rule, const BacklogEpisodes& result,
                    now.mono,
                    skews[key.node] + (rule.query ? kRunsDiffer + rule.query->every : kTimesDiffer)};
   }
-  forget_if([&](const Key& key, const Found& found) {
-    return key.rule == rule.name() && job_.nodes.contains(key.node) &&
-           found.searched_at != now.mono;
-  });
+  forget_if(is_replaced);
+  offer_open(is_replaced);
+}
+
+void Backlogs::offer_open(const std::function<bool(const Key&, const Found&)>& is_done) {
+  std::erase_if(open_, [&](const auto& each) { return is_done(each.first, each.second); });
 }
 
 void Backlogs::forget_if(const std::function<bool(const Key&, const Found&)>& is_done) {
@@ -297,7 +313,7 @@ void Backlogs::forget_if(const std::function<bool(const Key&, const Found&)>& is
 
 bool Backlogs::is_settled(const Key& key, Instant now) const {
   const Found& found = found_.at(key);
-  if (now < found.searched_at + kEvaluatorFirst) return false;
+  if (now < found.searched_at + kEvaluatorFirst || open_.contains(key)) return false;
   return std::ranges::none_of(found.episodes, &PastEpisode::has_gap) ||
          now >=
              std::min(backlogs_.at(key.node).grown_at + kGapPause, found.since + kBacklogWaitMax);
@@ -311,6 +327,11 @@ std::vector<PastEpisode> Backlogs::unheard(const Key& key, const std::string& ch
 }
 
 std::string Backlogs::problem(const std::string& rule) const {
+  for (const auto& [key, open] : open_) {
+    if (key.rule != rule || updated_at_ < open.since + kBatchPause) continue;
+    return "late readings of " + open.device + (key.series.empty() ? "" : " " + key.series) +
+           " end in alarm, which began at " + utc_second_text(open.episodes[0].began);
+  }
   const auto found = problems_.find(rule);
   if (found == problems_.end()) return "";
   return "it could not test late readings (" + found->second.second + "); run `dunlin rule test`";

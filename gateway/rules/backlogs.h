@@ -48,7 +48,11 @@ class Backlogs {
   bool is_searching() const { return running_.valid(); }
   const std::map<Key, Found>& found() const { return found_; }
   void forget_if(const std::function<bool(const Key&, const Found&)>& is_done);
-  // Returns whether no further part of the backlog is likely to change these episodes.
+  // Offers each episode that is still open, and for which no evaluator fires, until `is_done`. One
+  // that stays is a problem of its rule.
+  void offer_open(const std::function<bool(const Key&, const Found&)>& is_done);
+  // Returns whether no further part of the backlog is likely to change these episodes, and no open
+  // one follows them.
   bool is_settled(const Key& key, Instant now) const;
   // Returns those episodes of an entry of found() that a channel has not heard of.
   std::vector<PastEpisode> unheard(const Key& key, const std::string& channel) const;
@@ -58,7 +62,7 @@ class Backlogs {
   static std::string series_in(const std::string& series);
   // Gives the entries of found() the series that `present` returns.
   void rename(const std::function<std::string(const Key&)>& present);
-  // Returns why a backlog of the last hour is untested, or "".
+  // Returns why a backlog of the last hour is untested, or which one ends in alarm, or "".
   std::string problem(const std::string& rule) const;
 
  private:
@@ -94,6 +98,8 @@ class Backlogs {
   const Search search_;
   std::map<NodeId, Backlog> backlogs_;
   std::map<Key, Found> found_;
+  std::map<Key, Found> open_;  // each has one episode
+  Instant updated_at_{};
   std::map<fleet::AlertKey, HeardEpisodes> heard_;
   std::map<std::string, std::pair<Instant, std::string>> problems_;  // by rule
   Job job_;  // the thread owns `results` while it runs

@@ -290,6 +290,28 @@ void DeviceRules::decide(const Observation& observed) {
   }
 }
 
+bool DeviceRules::begin_late(const std::string& condition, const std::string& key,
+                             const PastEpisode& open) {
+  const auto hosted = hosted_.find(condition);
+  if (hosted == hosted_.end() || !hosted->second.engine.series().contains(key)) return false;
+  rules::Engine& engine = hosted->second.engine;
+  rules::Series& series = engine.series().at(key);
+  const UtcMicros began = open.began - correction().count();
+  const rules::Episode last = series.alert.episode;
+  if (series.met_since || series.values.empty() || last.ended > began ||
+      series.alert.last_ok_at > began)
+    return false;
+  const rules::Verdict verdict = engine.verdict_of(key, series.values);
+  if (verdict != rules::Verdict::met && verdict != rules::Verdict::between) return false;
+  const UtcMicros newest = std::max(rules::newest_time(series.values), began);
+  series.verdict = verdict;
+  series.tested_at = series.alert.last_met_at = std::max(newest, series.tested_at.value_or(0));
+  series.history_met_since.reset();
+  const rules::Episode episode{std::max(began, last.id + 1), last.count + 1, began};
+  engine.adopt(key, {rules::State::firing, condition, "gateway", episode, open.value});
+  return series.firing();
+}
+
 UtcMicros DeviceRules::end_logged(const std::string& condition, const std::string& key) const {
   const auto hosted = hosted_.find(condition);
   if (hosted == hosted_.end() || !hosted->second.engine.series().contains(key)) return 0;

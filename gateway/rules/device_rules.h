@@ -6,6 +6,7 @@
 #include "common/rules/catch_up.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/reading.h"
+#include "gateway/rules/backtest.h"
 #include "gateway/rules/limit_tables.h"
 #include "gateway/rules/renamed_alerts.h"
 
@@ -85,6 +86,9 @@ class DeviceRules {
   void take(const series::Reading& reading, const Moment& now);
   // Brings the alert states up to date. Pass all stored readings to take() first.
   void decide(const Observation& observed);
+  // Fires for an episode of history that is still open, unless the engine knows better. Returns
+  // whether it has done so. From then on, the episode is like any other.
+  bool begin_late(const std::string& condition, const std::string& key, const PastEpisode& open);
   // Returns the alert states for a followed condition. The key "" is always there, and has the
   // problem of the condition.
   rules::SeriesStates alert_states(const std::string& condition) const;

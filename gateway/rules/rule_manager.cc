@@ -329,6 +329,13 @@ void RuleManager::withdraw(const std::function<bool(const Wording::Series&)>& en
   }
 }
 
+bool RuleManager::begin_late(const ManagedRule& rule, const NodeId& node, const std::string& series,
+                             const PastEpisode& open) {
+  const auto evaluator = evaluators_.find(node);
+  return evaluator != evaluators_.end() &&
+         evaluator->second.begin_late(rule.condition_text(), series, open);
+}
+
 UtcMicros RuleManager::end_logged(const ManagedRule& rule, const NodeId& node,
                                   const std::string& series) const {
   const auto evaluator = evaluators_.find(node);

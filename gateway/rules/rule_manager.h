@@ -105,6 +105,9 @@ class RuleManager {
   const Result<void>& last_save() const { return last_save_; }
   // Withdraws the episodes of some series until the next update().
   void withdraw(const std::function<bool(const Wording::Series&)>& ends);
+  // See DeviceRules::begin_late(). Returns false unless this gateway has such an engine.
+  bool begin_late(const ManagedRule& rule, const NodeId& node, const std::string& series,
+                  const PastEpisode& open);
   // See DeviceRules::end_logged().
   UtcMicros end_logged(const ManagedRule& rule, const NodeId& node,
                        const std::string& series) const;

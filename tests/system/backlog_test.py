@@ -47,12 +47,14 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
     heard = [("hot", "firing", "firing")]
     rig.eventually(hears, *heard)
     file = rig.folder / "import.lp"
-    file.write_text(lines("imported", range(10, 25), minutes=range(28)).replace("\n", "000\n") + "000\n")
+    file.write_text((lines("imported", range(10, 25), minutes=range(28)) + "\n" +
+                     lines("imported-open", range(10, 28), minutes=range(28))).replace("\n", "000\n") + "000\n")
     gate.dunlin("reading", "import", file)
     batches = [lines("plain", range(30, 150)),
                lines("overtaken", range(30, 150), minutes=range(100, 299)),
                lines("overtaken", range(30, 150), minutes=range(100)),
                lines("several", range(30, 50), range(60, 65), range(70, 90), range(100, 120)),
+               lines("open", range(30, 200), minutes=range(200)),
                lines("short", range(30, 39)),
                lines("before", range(-20, 3), minutes=range(-30, 299)),
                lines("silenced", range(30, 150)),
@@ -65,12 +67,15 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
     gate.start()
     heard += [("warm", "plain", "ok", 30, 150, 0), ("warm", "overtaken", "ok", 30, 150, 0),
               ("warm", "several", "ok", 100, 120, 2), ("warm", "device", "ok", 30, 150, 0),
-              ("twice", "formula", "ok", 30, 150, 0)]
+              ("twice", "formula", "ok", 30, 150, 0), ("warm", "open", "firing")]
     rig.eventually(hears, *heard)
-    same("what fires", [each["rule"] for each in gate.records("/v1/alerts")], ["hot"])
+    same("what fires", sorted(each["rule"] for each in gate.records("/v1/alerts")), ["hot", "warm"])
+    same("the start of the open episode", [minute(each["began"]) for each in map(json.loads, bodies)
+                                           if (each["rule"], each["state"]) == ("warm", "firing")], [30])
 
     # The message of a further episode shows that the repeated batches have been searched, too.
-    gate.write("freezer,unit=firing t=-18")
+    gate.write("freezer,unit=firing t=-18\nfreezer,unit=open t=-18")
+    heard += [("warm", "open", "ok")]
     for batch in batches:
         gate.write(batch)
     gate.write(lines("plain", range(180, 200), minutes=range(180, 200)))

@@ -36,4 +36,37 @@ class LastPayloads {
   std::unordered_map<std::uint64_t, std::uint64_t> hashes_;  // by the hash of the topic
 };
 
+// Remembers the present and the recent alarms of detectors, also across a crash. A broker's
+// retained message may be older than they are: a power cut takes Mosquitto back by up to half an
+// hour, and a message without the retain flag leaves the older one in place. For one thread.
+class LastAlarms {
+ public:
+  struct Source {
+    std::string_view topic, payload;
+    UtcMicros arrived = 0;
+    bool retained = false;
+  };
+
+  // Reads the file. With an empty `path`, nothing is kept.
+  void open(std::string path);
+  // Writes the file if it is outdated. Only the last call of a run passes `stops`.
+  Result<void> save(bool stops = false);
+
+  // Notes the detectors of a reading. From a retained one without a time, it removes the end of an
+  // alarm. After a crash, it also removes an alarm whose very payload has just been replaced.
+  void sift(const Source& source, formats::Reading& reading);
+
+ private:
+  struct Alarm {
+    std::uint64_t payload = 0;  // the hash of its last message
+    UtcMicros ended = 0;
+    bool before_crash = false;
+  };
+  bool admits(std::uint64_t key, bool is_alarm, const Source& source, bool has_time);
+
+  std::string path_;
+  std::unordered_map<std::uint64_t, Alarm> alarms_;  // by the hash of topic, series and field
+  bool unsaved_ = false;
+};
+
 }  // namespace dunlin::inputs

@@ -296,6 +296,8 @@ class MqttInput final : public Input {
     const std::string file =
         home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
     if (remembers) last_payloads_.take_from(file);
+    last_alarms_.open(remembers && !trial_ ? file + ".alarms" : "");
+    save_alarms(false, sink);
     if (options_.announcements.has_addresses()) names_.open(home.folder, link.url);
     await_names();
     std::vector<Transport::Subscription> subscriptions;
@@ -345,6 +347,7 @@ class MqttInput final : public Input {
     // The broker does not send again what it has delivered, so store the rest of the queue, too.
     if (state.ok()) state = store(mailbox.take(stop), true, sink);
     inbox_.close();
+    save_alarms(true, sink);
     if (state.ok()) save_recent(true, sink);
     // position() waits until the readings are on the disk.
     if (state.ok() && remembers && !last_payloads_.empty() && sink.position(file).ok()) {
@@ -444,6 +447,11 @@ class MqttInput final : public Input {
     streams_.repeated_hour().save(text);
     const Result<void> saved = security::write_private_file(recent_file_, text.str());
     if (!saved.ok()) sink.report(recent_file_, saved.error());
+  }
+
+  void save_alarms(bool stops, InputSink& sink) {
+    const Result<void> saved = last_alarms_.save(stops);
+    if (!saved.ok()) sink.report(options_.transport.url, saved.error());
   }
 
   bool is_ignored(std::string_view topic) const {
@@ -651,6 +659,7 @@ class MqttInput final : public Input {
         sink.report("topic " + excerpt(message.topic), taken.error());
     }
     DUNLIN_TRY(streams_.flush(sink));
+    save_alarms(false, sink);
     inbox_.remove(done);
     if (streams_.take_refusal()) last_payloads_ = {};  // the log lacks some of them
     if (std::exchange(order_unsaved_, false)) save_recent(false, sink);
@@ -693,6 +702,11 @@ class MqttInput final : public Input {
   // Notes the states of a cleaned reading. Returns whether to store what is left of the reading.
   bool keeps(const Message& message, Reading& reading, InputSink& sink) {
     if (message.delayed && !reading.time_us && !reduce_to_states(reading, sink)) return false;
+    const std::size_t values = reading.values.size();
+    last_alarms_.sift({message.topic, message.payload, message.stamp.time_us, message.retained},
+                      reading);
+    if (reading.values.size() < values && std::ranges::all_of(reading.values, &NamedValue::is_tag))
+      return false;
     if (options_.retained) return true;
     std::vector<NamedValue> news = last_payloads_.note_states(message.topic, reading);
     if (!gives_only_states(message)) return true;
@@ -788,6 +802,7 @@ class MqttInput final : public Input {
   std::set<std::size_t> unannounced_;  // hashes of the topics that have waited in vain
   Inbox inbox_;
   LastPayloads last_payloads_;
+  LastAlarms last_alarms_;
   FirstTags names_;
   bool names_outdated_ = false;  // no list of devices has come on this connection
   RecentMessages recent_;

@@ -152,6 +152,16 @@ TEST_F(BacklogEpisodesTest, FindsTheEndOfAnEpisodeInAPresentReadingAfterARestart
   EXPECT_THAT(due(), ElementsAre(20));
 }
 
+TEST_F(BacklogEpisodesTest, AnOpenEpisodeWithoutAnAlertIsAProblemAndHoldsTheEndedOnesBack) {
+  arrive({episode(10), {at(20), at(20)}});
+  pass(60);
+  EXPECT_THAT(backlogs_->problem("warm"), testing::HasSubstr("end in alarm"));
+  EXPECT_THAT(due(), IsEmpty());
+  arrive({episode(10), episode(20)});
+  EXPECT_EQ(backlogs_->problem("warm"), "");
+  EXPECT_THAT(due(), ElementsAre(10, 20));
+}
+
 TEST_F(BacklogEpisodesTest, TriesAgainAndThenSaysSo) {
   fails_ = true;
   arrive({});

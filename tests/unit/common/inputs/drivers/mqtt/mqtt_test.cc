@@ -8,6 +8,7 @@
 #include <functional>
 #include <random>
 
+#include "common/inputs/drivers/mqtt/last_payloads.h"
 #include "common/inputs/drivers/mqtt/topic_pattern.h"
 #include "common/node/transport/mqtt/session_events.h"
 #include "dunlin/transport.h"
@@ -481,6 +482,45 @@ TEST_F(MqttInputTest, StoresARetainedStateOnlyIfItHasChanged) {
   // The broker sends its retained message again after each reconnection.
   EXPECT_THAT(stored_of({{dry, false}, {dry, true}, {wet, true}, {wet, true}}),
               ElementsAre("wet=false mode=1 t=20", "wet=true"));
+}
+
+TEST_F(MqttInputTest, ARetainedStateBeginsAnAlarmButEndsNone) {
+  SinkWithFolder sink;
+  const auto rows_of = [&](const std::string& leak, bool retained) {
+    const std::size_t before = sink.log.lines().size();
+    const auto made = input("");
+    {
+      const std::jthread run(
+          [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+      connected();
+      bus_.publish("zigbee2mqtt/x", R"({"water_leak":)" + leak + "}", retained);
+    }
+    return sink.log.lines().size() - before;
+  };
+  EXPECT_EQ(rows_of("true", false), 1U);
+  EXPECT_EQ(rows_of("false", true), 0U);
+  EXPECT_EQ(rows_of("false", false), 1U);
+  EXPECT_EQ(rows_of("true", true), 1U);
+}
+
+TEST(MqttLastAlarms, KnowsWhatABrokerBringsBackAfterAPowerCut) {
+  const test::TempDir folder;
+  const auto keeps = [&](bool smoke, std::string_view payload, int minute, bool retained) {
+    LastAlarms alarms;  // each run ends in a crash
+    alarms.open(folder.file("alarms"));
+    formats::Reading reading;
+    reading.add_boolean("smoke", smoke);
+    alarms.sift({"hall", payload, minute * UtcMicros{60'000'000}, retained}, reading);
+    EXPECT_TRUE(alarms.save().ok());
+    return !reading.values.empty();
+  };
+  EXPECT_TRUE(keeps(true, "first", 1, false));
+  EXPECT_FALSE(keeps(false, "clear", 2, true));
+  EXPECT_TRUE(keeps(false, "clear", 3, false));
+  EXPECT_FALSE(keeps(true, "first", 4, true));
+  EXPECT_TRUE(keeps(true, "second", 5, true));
+  EXPECT_TRUE(keeps(false, "clear", 6, false));
+  EXPECT_TRUE(keeps(true, "second", 40, true));
 }
 
 TEST_F(MqttInputTest, KeepsTheFirstTagOfEachAddress) {
