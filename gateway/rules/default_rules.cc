@@ -126,7 +126,7 @@ void DefaultRules::run(const std::stop_token& stop) {
       storage::Connection::open(context_.log_path(), SQLITE_OPEN_READONLY);
   std::int64_t definitions = 0;  // as long as their number stays, no field is new
   std::int64_t waited_at = 0;    // their number when a rule last had to wait for readings
-  Instant retry_at{};
+  Instant retry_at{}, defined_at{};
   Duration pause = kLookEvery;
   std::unique_lock lock(mutex_);
   while (log.ok() && !wake_.wait_for(lock, stop, pause, [&] { return stop.stop_requested(); }) &&
@@ -141,11 +141,15 @@ void DefaultRules::run(const std::stop_token& stop) {
                                : *count == waited_at && began < retry_at ? Result(true)
                                                                          : add_due();
     const Duration took = steady_now() - began;
+    // A definition is often stored just before its first reading, so the wait begins short.
+    if (count.ok() && *count != definitions && *count != waited_at) retry_at = defined_at = began;
     if (waits.ok()) (*waits ? waited_at : definitions) = *count;
     // A new field may be an alarm, so only the wait for readings is slow.
     pause = kLookEvery + std::min<Duration>(10 * took, std::chrono::minutes(1));
     const bool is_early = began < retry_at;
-    if (!is_early) retry_at = began + std::min<Duration>(200 * took, std::chrono::minutes(1));
+    if (!is_early)
+      retry_at =
+          began + std::min<Duration>({200 * took, began - defined_at, std::chrono::minutes(1)});
     lock.lock();
     // A detector may never send a second reading, so an error must not wait for one.
     has_news_ = has_news_ || !waits.ok() || (*waits && is_early);
