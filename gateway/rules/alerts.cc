@@ -97,7 +97,7 @@ Alerts::Alerts(LogDatabase& database, node::NodeView& node, SharedTables& tables
       self_(database.node_id()),
       manager_(database, node, controller, config.database, std::move(own_inputs)),
       wording_(database.path(), !node.broker().configured) {
-  connected_at_ = steady_now();
+  started_at_ = connected_at_ = steady_now();
   set_channels(channels);
   thread_ = std::jthread(std::bind_front(&Alerts::run, this));
 }
@@ -216,6 +216,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   }
   names_.update(manager_.rules(), manager_.lineage(), notified_);
   follow_backlogs();
+  note_new_episodes();
   if (std::exchange(connects_, report.broker.connects) != report.broker.connects)
     connected_at_ = now;
   const Duration wait = !report.broker.configured ? Duration()
@@ -662,12 +663,17 @@ void Alerts::show_problems(const Result<void>& last_pass) {
   constexpr Duration kConfirmWithin = std::chrono::minutes(1);
   const Instant now = steady_now();
   const auto waited = std::exchange(unconfirmed_since_, {});
+  std::set<NodeId> absent;  // these are offline or asleep, so their wait has not begun
+  for (const NodeStatus& node : manager_.nodes().nodes) {
+    if (node.node != manager_.nodes().self && node.state != replication::PeerState::up)
+      absent.insert(node.node);
+  }
   for (const auto& [name, rule] : manager_.rules()) {
     std::set<NodeId> excused;  // the rule is on its way to these devices
     for (const auto& [node, each] : rule.instances) {
       if (each.unconfirmed) {
         const auto known = waited.find({name, node});
-        const Instant since = known == waited.end() ? now : known->second;
+        const Instant since = known == waited.end() || absent.contains(node) ? now : known->second;
         unconfirmed_since_[{name, node}] = since;
         if (now < since + kConfirmWithin) excused.insert(node);
       }

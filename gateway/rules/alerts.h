@@ -61,6 +61,8 @@ class Alerts {
   // Brings `wording_` up to date. Its errors stop no alert, and show in the status.
   void reread_wording();
   void withdraw_retired();
+  // Brings `new_episodes_` up to date (rule_metrics.cc).
+  void note_new_episodes();
   Result<void> reread_notified(Instant now);
   // Records since when each channel of this gateway has been a default channel.
   Result<void> note_default_channels();
@@ -127,6 +129,7 @@ class Alerts {
   RuleManager manager_;
   Wording wording_;
   Backlogs backlogs_{options_.data_dir};
+  NewEpisodes new_episodes_;
   bool metadata_changed_ = true;
   std::uint64_t worded_episodes_ = 0;  // a checksum of the episodes whose fields were last read
   Instant worded_at_{};                // the earliest time to read the fields again
@@ -142,7 +145,7 @@ class Alerts {
   Instant offered_at_{};   // the time of the manager's state that the notifiers were last offered
   UtcMicros horizon_ = 0;  // see horizon_of()
   std::uint64_t connects_ = 0;
-  Instant connected_at_{}, prune_at_{};
+  Instant started_at_{}, connected_at_{}, prune_at_{};
   TableWait table_wait_{true};  // only gateways write the table fleet_alerts
   RateLimit warnings_;
 

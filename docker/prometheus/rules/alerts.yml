@@ -21,10 +21,12 @@ groups:
             Agents keep their readings until a gateway is back, or send them to another gateway.
             If no instance is named, all peers are down, or the configuration of Prometheus has no gateway.
 
-      # The severity is that of the problem.
+      # The severity is that of the problem. Once a problem has been seen over five minutes, a link that
+      # drops no longer begins the wait anew.
       - alert: DunlinProblem
         expr: >
           dunlin:problem:new
+          or dunlin:problem:seen - min_over_time(dunlin:problem:seen[1h]) >= 300
           or max by (node, code, severity, subject) (
             dunlin:alert:held{alertname="DunlinProblem"}
             or dunlin:alert:firing{alertname="DunlinProblem"} and on (node, code, severity, subject) dunlin:node:problem)
@@ -76,6 +78,7 @@ groups:
           description: >-
             A node without a schedule sends a message at least every five minutes. Check its power, link and
             certificate. It keeps its readings. If the device will not return, run `dunlin device revoke`.
+            In a group, drop the series of its node with metric_relabel_configs instead ("Remove a peer" in the guide).
 
       - alert: DunlinStreamSilent
         expr: >

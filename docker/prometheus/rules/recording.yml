@@ -71,7 +71,7 @@ groups:
       # Those that go on, because nobody can tell whether their cause has ended.
       - record: dunlin:alert:held
         expr: >
-          dunlin:alert:firing{alertname!="DunlinRuleFiring"} and on (node) dunlin:node:unknown
+          dunlin:alert:firing{alertname!="DunlinRuleFiring"} and on (node) dunlin:node:unknown unless dunlin:alert:ending
           or dunlin:alert:firing and on (node, code, subject, rule, sink) dunlin:shared:known
           or dunlin:alert:firing{code!=""} and on (code, severity) dunlin_problems_unlisted
           or dunlin:alert:firing{rule!=""} and on () (dunlin_rules_unlisted > 0)
@@ -98,8 +98,11 @@ groups:
                     and on (node) (dunlin_node_certificate_expiry_timestamp_seconds > time() + 21 * 86400))
             unless (dunlin:shared:problem{code="sink_problem"}
                     and on (subject) label_replace(dunlin:shared:present{sink!=""}, "subject", "sink $1", "sink", "(.+)")))
+      # When such a problem was last seen. It stays while its node is away.
+      - record: dunlin:problem:seen
+        expr: 0 * dunlin:problem:new + time() or dunlin:problem:seen and on (node) dunlin:node:unknown
       - record: dunlin:rule:new
-        expr: max by (rule, node) (dunlin_rule_firing > dunlin_rule_silenced)
+        expr: max by (rule, node) (dunlin_rule_firing > dunlin_rule_silenced or dunlin_rule_fired)
 
       # Each cell counts once, as seen by the gateway that hears most of it.
       - record: dunlin:fleet:agents
@@ -167,3 +170,13 @@ groups:
         expr: >
           dunlin:stream:unexplained_seconds{tags=""} unless dunlin:stream:dead_seconds
           or dunlin:stream:unexplained_seconds{tags!=""} unless dunlin:stream:fresh
+
+      # Alerts whose cause was seen to end. Only keep_firing_for keeps them, even if their node goes away.
+      - record: dunlin:alert:ending
+        expr: >
+          (dunlin:alert:firing{alertname="DunlinProblem"} unless on (node, code, severity, subject) dunlin:node:problem
+           or dunlin:alert:firing{alertname="DunlinStreamSilent"} unless on (node, stream, tags) dunlin:stream:dead_seconds
+           or dunlin:alert:firing{alertname="DunlinLosses"} unless on (node) (dunlin:node:lost_entries_an_hour > 0)
+           or dunlin:alert:firing{alertname=~".+DiskFilling"} unless on (node) dunlin:node:disk_filling)
+          and on (node) (dunlin_node_heard == 1 unless on (node) dunlin:node:unknown)
+          or dunlin:alert:ending and on (node) dunlin:node:unknown

@@ -243,3 +243,58 @@ tests:
       - expr: ALERTS{alertname="DunlinFork", alertstate="firing"}
         eval_time: 80m
         exp_samples: []
+
+  - name: a dead input on a device whose link drops every five minutes
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="g1", job="dunlin"}', values: '1x60'}
+      - {series: 'dunlin_self_info{instance="g1", node="g1", role="gateway"}', values: '1x60'}
+      - {series: 'dunlin_node_info{instance="g1", node="a", name="boiler", cell="north", role="agent"}', values: '1x60'}
+      - {series: 'dunlin_node_heard{instance="g1", node="a"}', values: '1x3 0 1x3 0 1x3 0 1x3 0 1x3 0 1x3 0 1x3 0'}
+      - {series: 'dunlin_problem{instance="g1", node="a", code="input_failing", severity="warning"}', values: '1x3 stale 1x3 stale 1x3 stale 1x3 stale 1x3 stale 1x3 stale 1x3 stale'}
+    promql_expr_test:
+      - expr: count(count_over_time(ALERTS{alertstate="firing"}[19m30s]) == 20)
+        eval_time: 30m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - name: an input is repaired, and its device is switched off two minutes later
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="g1", job="dunlin"}', values: '1x60'}
+      - {series: 'dunlin_self_info{instance="g1", node="g1", role="gateway"}', values: '1x60'}
+      - {series: 'dunlin_node_info{instance="g1", node="a", name="boiler", cell="north", role="agent"}', values: '1x60'}
+      - {series: 'dunlin_node_heard{instance="g1", node="a"}', values: '1x21 0x38'}
+      - {series: 'dunlin_problem{instance="g1", node="a", code="input_failing", severity="warning"}', values: '1x19 stale'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples: [{labels: '{}', value: 1}]
+      - expr: ALERTS
+        eval_time: 26m
+        exp_samples: []
+
+  - name: an input fails just before its device is switched off
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="g1", job="dunlin"}', values: '1x60'}
+      - {series: 'dunlin_self_info{instance="g1", node="g1", role="gateway"}', values: '1x60'}
+      - {series: 'dunlin_node_info{instance="g1", node="a", name="boiler", cell="north", role="agent"}', values: '1x60'}
+      - {series: 'dunlin_node_heard{instance="g1", node="a"}', values: '1x21 0x38'}
+      - {series: 'dunlin_problem{instance="g1", node="a", code="input_failing", severity="warning"}', values: '_x20 1 1 stale'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 40m
+        exp_samples: []
+
+  - name: an episode that no scrape has seen firing
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="g1", job="dunlin"}', values: '1x20'}
+      - {series: 'dunlin_rule_fired{instance="g1", rule="leak", node="a"}', values: '1x4 stale'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="DunlinRuleFiring", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{}', value: 1}]
+      - expr: ALERTS
+        eval_time: 12m
+        exp_samples: []

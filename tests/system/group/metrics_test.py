@@ -41,6 +41,13 @@ def test_prometheus_sees_a_healthy_group_a_firing_rule_and_a_peer_that_is_away(r
     awaits("count(dunlin:node:info)", [2])
     awaits('ALERTS{alertname!~".*DiskFilling"}', [])  # the disk of this machine may be nearly full
 
+    gate.dunlin("rule", "add", "leak", "water.level > 5")
+    gate.write("water level=0")
+    rig.eventually(lambda: same("the state", gate.records("/v1/rules")[0]["state"], "ok"))
+    gate.write("water level=9")
+    gate.write("water level=0")
+    awaits('dunlin_rule_fired{rule="leak"}', [1])
+
     gate.dunlin("rule", "add", "hot", "air.temperature > 40")
     pond.write("air temperature=42")
     firing = f'ALERTS{{alertname="DunlinRuleFiring", rule="hot", node="{pond.id}"}}'

@@ -18,5 +18,23 @@ TEST(RuleMetrics, ARuleThatFiresEverywhereHidesNoOther) {
   EXPECT_EQ(page.families.back().samples.at(0).first, 2);
 }
 
+TEST(NewEpisodes, ShowsEachEpisodeOnceAndNoneOfAFormerRun) {
+  NewEpisodes episodes;
+  Instant now{};
+  const auto shows = [&](const std::string& rule, const NewEpisodes::Newest& newest) {
+    now += NewEpisodes::kShownFor;
+    episodes.observe({rule, NodeId()}, newest, now);
+    return episodes.shown(now + std::chrono::minutes(4)).size() == 1;
+  };
+  EXPECT_FALSE(shows("leak", {.id = 5}));
+  EXPECT_TRUE(shows("leak", {.id = 6}));
+  EXPECT_FALSE(shows("leak", {.id = 0}));  // a rename, and its undo
+  EXPECT_FALSE(shows("leak", {.id = 6}));
+  EXPECT_FALSE(shows("leak", {.id = 7, .is_due = false}));  // a silence, and its end
+  EXPECT_FALSE(shows("leak", {.id = 7}));
+  EXPECT_TRUE(shows("smoke", {.id = 8, .is_of_this_run = true}));
+  EXPECT_FALSE(shows("smoke", {.id = 8, .is_of_this_run = true}));
+}
+
 }  // namespace
 }  // namespace dunlin::gateway
