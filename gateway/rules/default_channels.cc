@@ -5,9 +5,8 @@
 
 namespace dunlin::gateway {
 
-void give_default_channels(std::map<std::string, ManagedRule>& rules,
-                           const std::set<std::string>& existing,
-                           const std::set<std::string>& former) {
+void give_default_channels(std::map<std::string, ManagedRule>& rules, KnownChannels known) {
+  const std::set<std::string>& existing = known.existing;
   // A channel that only rules for some devices name may be a customer's.
   std::set<std::string> of_fleet, unnamed = existing;
   for (const auto& [name, rule] : rules) {
@@ -20,7 +19,7 @@ void give_default_channels(std::map<std::string, ManagedRule>& rules,
   std::set<std::string> chosen = !of_fleet.empty()      ? of_fleet
                                  : existing.size() == 1 ? existing
                                                         : unnamed;
-  for (const std::string& channel : former) {
+  for (const std::string& channel : known.former) {
     if (unnamed.contains(channel)) chosen.insert(channel);
   }
   for (auto& [name, rule] : rules) {

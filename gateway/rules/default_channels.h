@@ -12,11 +12,13 @@
 
 namespace dunlin::gateway {
 
-// Sets the channels of those rules, or gives them a problem if no channel suits. `existing` has the
-// channels of all gateways, and `former` those that have been default channels.
-void give_default_channels(std::map<std::string, ManagedRule>& rules,
-                           const std::set<std::string>& existing,
-                           const std::set<std::string>& former);
+struct KnownChannels {
+  const std::set<std::string>& existing;  // those of all gateways
+  const std::set<std::string>& former;    // those that have been default channels
+};
+
+// Sets the channels of those rules, or gives them a problem if no channel suits.
+void give_default_channels(std::map<std::string, ManagedRule>& rules, KnownChannels known);
 
 // Returns whether only rules for some devices notify a channel. It may be a customer's then.
 bool serves_only_some(const std::map<std::string, ManagedRule>& rules, const std::string& channel);

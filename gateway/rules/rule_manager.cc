@@ -374,7 +374,7 @@ void RuleManager::follow_channels() {
     for (const std::string& capability : each.speaks->capabilities)
       existing.merge(announced_channels(capability));
   }
-  give_default_channels(rules_, existing, default_channels_);
+  give_default_channels(rules_, {.existing = existing, .former = default_channels_});
 }
 
 void RuleManager::observe_broker() {

@@ -90,7 +90,7 @@ class History:
                                         for each in sorted(set().union(*self.pages))],
                        "promql_expr_test": [{"expr": query, "eval_time": f"{end}s", "exp_samples": []}]}]}))
         # promtool shows a result only if it differs from the expected one.
-        done = subprocess.run(["promtool", "test", "rules", file], capture_output=True, text=True)
+        done = subprocess.run(["promtool", "test", "rules", file], check=False, capture_output=True, text=True)
         said = done.stdout + done.stderr
         expect(done.returncode == 0 or "got: " in said, said)
         found = collections.defaultdict(dict)

@@ -7,7 +7,15 @@ import re
 import string
 import time
 
-from tests.support.channel_servers import HANG, REFUSE, TAKE, HttpServer, Limit, MailServer, MqttServer
+from tests.support.channel_servers import (
+    HANG,
+    REFUSE,
+    TAKE,
+    HttpServer,
+    Limit,
+    MailServer,
+    MqttServer,
+)
 from tests.support.rig import Node, expect, same
 
 KINDS = {"webhook": HttpServer, "ntfy": HttpServer, "slack": HttpServer, "discord": HttpServer,

@@ -179,7 +179,7 @@ void SeriesOwners::recognise(std::vector<ConfiguredInput>& all, const std::strin
       add(input);
       // Otherwise a race would choose the owner, and devices with the same inputs would differ.
       if (input.may_mix && !has_delivered(input))
-        claim(known_.back(), displacement_key(stable_hash(input.stream), input.number));
+        claim(displacement_key(stable_hash(input.stream), input.number), known_.back());
     }
     for (Known& each : known_) each.guarded = !each.type.empty();
     for (const ConfiguredInput& input : all) {
@@ -200,7 +200,7 @@ void SeriesOwners::recognise(std::vector<ConfiguredInput>& all, const std::strin
   save();
 }
 
-void SeriesOwners::claim(Known& input, std::uint64_t key, std::size_t spare) {
+void SeriesOwners::claim(std::uint64_t key, Known& input, std::size_t spare) {
   if (input.claims >= kClaimsMax + spare) return;
   std::uint32_t& owner = owners_[key];
   if (Known* const former = find(owner)) --former->claims;
@@ -220,12 +220,12 @@ bool SeriesOwners::is_displaced(Known& input, const std::string& stream, std::ui
     const Known* const owner = found == owners_.end() ? nullptr : find(found->second);
     // An input continues the series of a removed one, unless nobody has named their stream.
     if (owner != nullptr && (!owner->type.empty() || stream == input.type)) {
-      claim(input, displacement);
+      claim(displacement, input);
       return true;
     }
     wanted.push_back(key);
   }
-  for (const std::uint64_t key : wanted) claim(input, key);
+  for (const std::uint64_t key : wanted) claim(key, input);
   return false;
 }
 
@@ -287,7 +287,7 @@ SeriesOwners::Known* SeriesOwners::guard_of(std::uint64_t key) {
 }
 
 void SeriesOwners::guard(Known& input, std::uint64_t key, std::size_t spare) {
-  if (guard_of(key) == nullptr) claim(input, key, spare);
+  if (guard_of(key) == nullptr) claim(key, input, spare);
 }
 
 void SeriesOwners::guard_rows(Known& input, const StreamSchema& schema, const Rows& rows) {
@@ -370,7 +370,7 @@ bool SeriesOwners::is_other_sensor(const TokenWrite& write, std::size_t row) {
 void SeriesOwners::note_newcomer(const std::string& stream, std::uint64_t key) {
   {
     const std::lock_guard lock(mutex_);
-    if (Known* const input = guard_of_stream(stream)) claim(*input, key, kClaimsMax);
+    if (Known* const input = guard_of_stream(stream)) claim(key, *input, kClaimsMax);
   }
   save();
 }

@@ -62,7 +62,7 @@ class SeriesOwners {
   void match(std::vector<ConfiguredInput>& all);
   void add(ConfiguredInput& input);
   void forget_removed_inputs();
-  void claim(Known& input, std::uint64_t key, std::size_t spare = 0);
+  void claim(std::uint64_t key, Known& input, std::size_t spare = 0);
   Known* guard_of(std::uint64_t key);  // returns the key's owner, if that is guarded
   void guard(Known& input, std::uint64_t key, std::size_t spare = 0);
   void guard_rows(Known& input, const StreamSchema& schema, const Rows& rows);

@@ -1,5 +1,5 @@
 // A device: its problems and facts, and tabs for its sensors, settings and commands.
-import { request, send, session } from "../api";
+import { request, session } from "../api";
 import { hasCells, hasClasses, loadGroups } from "../device_groups";
 import { ask, confirmingPost, field, hyphenate, notify } from "../dialog";
 import { Child, badge, button, fill, h, muted, pencil, placeholder, update } from "../dom";

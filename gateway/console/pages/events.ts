@@ -1,5 +1,5 @@
 // The Events page: one timeline of who changed what and what happened.
-import { Rows, records, request, send, session } from "../api";
+import { Rows, records, request, session } from "../api";
 import { ask, confirmingPost, field, notify, select } from "../dialog";
 import { button, fill, h, heading, muted, placeholder, update } from "../dom";
 import { isAlone, members, nameOf } from "../fleet";

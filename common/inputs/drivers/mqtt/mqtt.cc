@@ -274,7 +274,7 @@ class MqttInput final : public Input {
     TransportOptions link = options_.transport;
     SessionMemory session;
     const bool keeps_session = link.session_expiry.count() > 0 && !home.trial;
-    session.open(sink.now(), keeps_session && !home.memory.empty() ? home.memory + ".session" : "",
+    session.open(keeps_session && !home.memory.empty() ? home.memory + ".session" : "", sink.now(),
                  home.node);
     std::optional<ClientClaim> claim;
     // The session goes on when the topics change, also those of a preset in a new release.

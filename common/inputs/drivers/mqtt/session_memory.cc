@@ -25,7 +25,7 @@ bool is_short_outage(const ingest::Stamp& since, const ingest::Stamp& now) {
          std::abs(now.time_us - since.time_us) <= kShortOutage.count();
 }
 
-void SessionMemory::open(const ingest::Stamp& now, std::string path, const std::string& node) {
+void SessionMemory::open(std::string path, const ingest::Stamp& now, const std::string& node) {
   path_ = std::move(path);
   node_ = node;
   std::ifstream file(path_);

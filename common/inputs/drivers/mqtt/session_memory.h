@@ -20,7 +20,7 @@ bool is_short_outage(const ingest::Stamp& since, const ingest::Stamp& now);
 class SessionMemory {
  public:
   // Reads the file, unless it is that of another node. With an empty `path`, nothing is kept.
-  void open(const ingest::Stamp& now, std::string path, const std::string& node);
+  void open(std::string path, const ingest::Stamp& now, const std::string& node);
   // Returns the client id of the last run, or "".
   const std::string& client_id() const { return client_id_; }
   // Notes the session of this run. Call it before connecting. Errors: those of writing a file.

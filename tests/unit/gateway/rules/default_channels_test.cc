@@ -15,7 +15,7 @@ class DefaultChannels : public testing::Test {
     rules_.emplace(row.rule.name, ManagedRule{row, rules::Condition(), channels_in(row.notify)});
   }
   std::vector<std::string> chosen_of(const std::set<std::string>& existing) {
-    give_default_channels(rules_, existing, former_);
+    give_default_channels(rules_, {existing, former_});
     return rules_.at("smoke").channels;
   }
 
