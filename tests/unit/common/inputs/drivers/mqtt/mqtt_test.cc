@@ -497,7 +497,8 @@ TEST_F(MqttInputTest, ARetainedStateBeginsAnAlarmButEndsNone) {
     }
     return sink.log.lines().size() - before;
   };
-  EXPECT_EQ(rows_of("true", false), 1U);
+  // The clock stands still, so without a further field the last row would be a copy of this one.
+  EXPECT_EQ(rows_of("true,\"t\":9", false), 1U);
   EXPECT_EQ(rows_of("false", true), 0U);
   EXPECT_EQ(rows_of("false", false), 1U);
   EXPECT_EQ(rows_of("true", true), 1U);
