@@ -153,13 +153,13 @@ def test_three_days_of_a_fleet(rig, broker):
     story.look(0)
     gate.ask("/v1/channels/phone", {"type": "ntfy", "url": f"http://127.0.0.1:{phone.port}/home"}, method="PUT")
     gate.dunlin("rule", "add", "warm", "cold.t > -12", "--notify", "phone")
-    gate.dunlin("rule", "add", "ajar", "door.open > 0", "--notify", "phone")
 
     def messages(rule):
         return [each for each in phone.taken if rule in each]
 
     story.at(4)
     van.kill()
+    gate.dunlin("rule", "add", "ajar", "door.open > 0", "--notify", "phone")  # the van cannot confirm it
     story.problems.add("offline")
     away = story.begins("DunlinNodeSilent", 35 * MINUTE, node=van.id)
     story.at(10)
@@ -183,7 +183,7 @@ def test_three_days_of_a_fleet(rig, broker):
     story.at(32)
     story.sense("pond-sensors", door="door open=1")
     story.problems.add("rule_firing")
-    door = story.begins("DunlinRuleFiring", 0, after=0, node=pond.id, rule="ajar")
+    door = story.begins("DunlinRuleFiring", 0, 10 * MINUTE, after=0, node=pond.id, rule="ajar")
     for _ in range(10):
         story.skip(STEP)
         for state in 0, 1:
