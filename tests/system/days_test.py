@@ -81,25 +81,32 @@ class Story:
         wanted = {each.name for each in self.devices if each.process}
         if self.watcher.process:
             self.until(lambda: same("the rooms with new readings", {room for room, in self.watcher.sql(
-                f"SELECT room FROM air WHERE time > {since:.0f}")}, wanted))
+                f"SELECT room FROM air WHERE min(time, now()) > {since:.0f}")}, wanted))
 
     def look(self, after=REPORT):
         """Scrapes after this time, and after the end of the timeouts that a skip has caused."""
         for _ in range(2):  # five minutes at once would look like a dead link
             self.skip(after / 2)
         for rounds_left in reversed(range(20 if self.watcher.process else 0)):
-            found = self.watcher.ask("/v1/status")["problems"]
+            found = self.rig.eventually(self.watcher.ask, "/v1/status")["problems"]
             if {each["code"] for each in found} - {"clock_skew"} == self.problems:
                 break
             expect(rounds_left, f"the status should have {self.problems}: {found}")
             self.skip(10)
-        self.history.scrape()
+        self.rig.eventually(self.history.scrape)  # a skip may end a request
 
     def at(self, hour):
         """Lets nothing happen until this hour. At first, the devices see only silence."""
         print(f"hour {hour}")
         self.skip(hour * HOUR - REPORT - self.clock.now)
         self.look()
+
+    def awaits(self, text, shown=True):
+        """Waits for a change of the metrics that the codes of the problems do not reveal."""
+        def check():
+            with self.watcher.open("/metrics") as page:
+                same(f"whether the metrics have {text}", text in page.read().decode(), shown)
+        self.until(check)
 
     def begins(self, name, delay, linger=5 * MINUTE, after=REPORT, **labels):
         began = self.history.times[-1]
@@ -173,6 +180,8 @@ def test_three_days_of_a_fleet(rig, broker):
     water = story.begins("DunlinStreamSilent", 65 * MINUTE, node=pond.id, stream="water")
     spare = story.begins("DunlinStreamSilent", 65 * MINUTE, node=pond.id, stream="cold", tags="unit=spare")
     story.at(27.1)
+    story.awaits("unit=spare")
+    story.look(0)
 
     story.at(29)
     (rig.folder / "meter").unlink()
@@ -192,11 +201,13 @@ def test_three_days_of_a_fleet(rig, broker):
             story.look(0)
     story.skip(STEP)
     story.sense("pond-sensors", left="cold,unit=left t=-3")
+    story.awaits('rule="warm"')
     warm = story.begins("DunlinRuleFiring", 0, after=0, node=pond.id, rule="warm")
     story.until(lambda: expect(messages("warm"), f"the phone lacks the freezer: {phone.taken}"))
     story.sense("pond-sensors", door="door open=0")
+    story.awaits('rule="ajar"', False)
     story.ends(door)
-    story.at(35)
+    story.at(35)  # the phone gets what was gathered
     story.at(36)
     expect(2 <= len(messages("ajar")) <= 18, f"22 changes of the door gave {messages('ajar')}")
 
@@ -248,6 +259,8 @@ def test_three_days_of_a_fleet(rig, broker):
     story.sense("meter")
     story.sense("pond-sensors", water="water level=3", left="cold,unit=left t=-20", spare="cold,unit=spare t=-20")
     story.problems.clear()
+    story.skip(MINUTE)
+    story.awaits("unit=spare", False)
     story.ends(water, spare, meter, warm)
     story.at(72)
     story.until(lambda: same("the number of the freezer's messages", len(messages("warm")), 2))
