@@ -334,7 +334,7 @@ std::string Backlogs::problem(const std::string& rule) const {
   }
   const auto found = problems_.find(rule);
   if (found == problems_.end()) return "";
-  return "it could not test late readings (" + found->second.second + "); run `dunlin rule test`";
+  return "it could not test late readings (" + found->second.second + ")";
 }
 
 std::map<NodeId, UtcMicros> Backlogs::unfinished() const {
