@@ -69,7 +69,7 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
               ("warm", "several", "ok", 100, 120, 2), ("warm", "device", "ok", 30, 150, 0),
               ("twice", "formula", "ok", 30, 150, 0), ("warm", "open", "firing")]
     rig.eventually(hears, *heard)
-    same("what fires", sorted(each["rule"] for each in gate.records("/v1/alerts")), ["hot", "warm"])
+    rig.eventually(lambda: same("what fires", sorted(each["rule"] for each in gate.records("/v1/alerts")), ["hot", "warm"]))
     same("the start of the open episode", [minute(each["began"]) for each in map(json.loads, bodies)
                                            if (each["rule"], each["state"]) == ("warm", "firing")], [30])
 
