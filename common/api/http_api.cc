@@ -304,7 +304,8 @@ class Serving final : public HttpApi {
   tables::EventBuffer table_events_;
   Readings newest_{context_.log_path(), config_.http_readings};
   QuotaWatch quotas_{context_.log_path()};
-  SilenceWatch silences_{SilenceWatch::stored_in(context_.log_path())};
+  SilenceWatch silences_{SilenceWatch::stored_in(context_.log_path()),
+                         context_.config().database.data_dir + "/silent_sensors"};
   ReadingEndpoints readings_{context_};
   WriteEndpoints writes_{context_, guard_.refused_writers()};
   Queries queries_{context_.log_path(), context_.stopping(), pool_for(config_.database.role)};

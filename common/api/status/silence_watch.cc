@@ -1,7 +1,10 @@
 #include "common/api/status/silence_watch.h"
 
 #include <algorithm>
+#include <fstream>
+#include <iomanip>
 #include <iterator>
+#include <sstream>
 #include <vector>
 
 #include "common/api/status/node_state.h"
@@ -11,6 +14,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/fleet/silent_sensors.h"
 #include "common/query/query.h"
+#include "common/security/private_file.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/metadata.h"
 
@@ -19,6 +23,7 @@ namespace dunlin::api {
 namespace {
 
 constexpr Duration kSilenceMin = std::chrono::seconds(kSilentSecondsMax + 1);
+constexpr int kSilenceFileVersion = 1;
 constexpr Duration kSilenceCheckEvery = std::chrono::minutes(1);
 constexpr Duration kSilenceChecksTimeMax = std::chrono::milliseconds(100);
 
@@ -83,6 +88,32 @@ SilenceWatch::LastReading SilenceWatch::stored_in(const std::string& database) {
   };
 }
 
+SilenceWatch::SilenceWatch(LastReading last_reading, std::string file)
+    : last_reading_(std::move(last_reading)), file_(std::move(file)) {
+  std::ifstream lines(file_);
+  int version = 0;
+  if (!(lines >> version) || version != kSilenceFileVersion) return;
+  std::string node, stream, tags;
+  UtcMicros since = 0;
+  while (silences_.size() < kSensorsMax &&
+         lines >> node >> std::quoted(stream) >> std::quoted(tags) >> since) {
+    // The log is asked at once, because a reading may have come since the last scrape.
+    if (const Result<NodeId> id = NodeId::from_string(node); id.ok() && since >= 0)
+      silences_[{*id, stream, tags}] = {.since = since, .checked_at = Instant(-kSilenceCheckEvery)};
+  }
+}
+
+void SilenceWatch::save() {
+  std::ostringstream lines;
+  lines << kSilenceFileVersion << '\n';
+  for (const auto& [sensor, silence] : silences_) {
+    lines << sensor.node.to_string() << ' ' << std::quoted(sensor.stream) << ' '
+          << std::quoted(sensor.tags) << ' ' << silence.since << '\n';
+  }
+  // After a failure, the next scrape tries again. The status reports a full or broken disk.
+  unsaved_ = !security::write_private_file(file_, lines.str()).ok();
+}
+
 std::uint64_t SilenceWatch::listen(const replication::NodeStatus& node, const Moment& now) {
   std::uint64_t unlisted = 0;
   std::size_t count = 0;
@@ -100,6 +131,7 @@ std::uint64_t SilenceWatch::listen(const replication::NodeStatus& node, const Mo
     known->second.since = std::min(known->second.since, since);
     known->second.named_at = now.mono;
     count += is_new ? 1U : 0U;
+    unsaved_ = unsaved_ || is_new;
   };
   constexpr std::uint64_t kSecondsMax = 1 << 30;  // a device may claim any number
   for (const auto& [stream, seconds] : node.inputs.silent) {
@@ -147,6 +179,7 @@ std::set<NodeId> SilenceWatch::add_to(telemetry::MetricsPage& page, node::NodeRe
     }
     if (is_in_touch(node)) unlisted += listen(node, now);
   }
+  const std::size_t known = silences_.size();
   std::erase_if(silences_, [&](const auto& each) { return !nodes.contains(each.first.node); });
 
   std::multimap<Instant, decltype(silences_)::iterator> due;
@@ -161,6 +194,7 @@ std::set<NodeId> SilenceWatch::add_to(telemetry::MetricsPage& page, node::NodeRe
     if (!lasts(each->first, each->second, *nodes.at(each->first.node), now)) silences_.erase(each);
     if (steady_now() > deadline) break;
   }
+  if (!file_.empty() && (unsaved_ || silences_.size() != known)) save();
 
   auto& series = page.gauge("dunlin_series_silent_seconds",
                             "Least time since the last reading of a series with tags, once that "

@@ -33,7 +33,9 @@ class SilenceWatch {
 
   static constexpr std::size_t kSensorsMax = 4000, kSensorsOfNodeMax = 256;
 
-  explicit SilenceWatch(LastReading last_reading) : last_reading_(std::move(last_reading)) {}
+  // Keeps the silences over a restart in `file`, unless that is "". It writes the file when one
+  // begins or ends.
+  explicit SilenceWatch(LastReading last_reading, std::string file = "");
 
   // Adds the silent series to the page, and the silent streams to the nodes of the report. It asks
   // for a sensor's last reading at most once a minute, and only if the device no longer names it.
@@ -52,10 +54,13 @@ class SilenceWatch {
   // Returns false if the log shows that the silence has ended.
   bool lasts(const Sensor& sensor, Silence& silence, const replication::NodeStatus& node,
              const Moment& now) const;
+  void save();
 
   const LastReading last_reading_;
+  const std::string file_;
   std::mutex mutex_;
   std::map<Sensor, Silence> silences_;
+  bool unsaved_ = false;
 };
 
 }  // namespace dunlin::api

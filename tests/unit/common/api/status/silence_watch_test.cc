@@ -6,6 +6,7 @@
 #include <string>
 
 #include "common/fleet/silent_sensors.h"
+#include "tests/support/temp_dir.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::api {
@@ -23,6 +24,14 @@ class SilenceWatchTest : public testing::Test {
     report_.nodes.push_back({.state = replication::PeerState::up});
     report_.nodes[0].node.bytes[0] = 1;
     last_ = report_.now.utc - Duration(2h).count();
+    restart();
+  }
+  void restart() {
+    const auto last_reading = [this](const SilenceWatch::Sensor&, const std::string&) {
+      ++questions_;
+      return Result<std::optional<UtcMicros>>(last_);
+    };
+    watch_.emplace(last_reading, dir_.file("silent_sensors"));
   }
   replication::Vector::Inputs& said() { return report_.nodes[0].inputs; }
   // Lets time pass, and returns the seconds of each stream and of each series' tags.
@@ -31,7 +40,7 @@ class SilenceWatchTest : public testing::Test {
     report_.now.utc += time.count();
     node::NodeReport report = report_;
     telemetry::MetricsPage page;
-    watch_.add_to(page, report);
+    watch_->add_to(page, report);
     std::map<std::string, std::uint64_t> found = report.nodes[0].inputs.silent;
     for (const auto& [value, labels] : page.families[0].samples)
       found[labels[2].second] = static_cast<std::uint64_t>(value);
@@ -43,10 +52,8 @@ class SilenceWatchTest : public testing::Test {
   std::optional<UtcMicros> last_;
   int questions_ = 0;
   double unlisted_ = 0;
-  SilenceWatch watch_{[this](const SilenceWatch::Sensor&, const std::string&) {
-    ++questions_;
-    return Result<std::optional<UtcMicros>>(last_);
-  }};
+  test::TempDir dir_;
+  std::optional<SilenceWatch> watch_;
 };
 
 TEST_F(SilenceWatchTest, ASilenceOutlastsTheRestartOfItsDeviceAndEndsWithAReading) {
@@ -64,6 +71,23 @@ TEST_F(SilenceWatchTest, ASilenceOutlastsTheRestartOfItsDeviceAndEndsWithAReadin
 
   last_ = report_.now.utc;
   EXPECT_THAT(scrape_after(60s), ElementsAre(Pair("water", 5)));
+}
+
+TEST_F(SilenceWatchTest, ASilenceOutlastsAPowerCutOfDeviceAndGateway) {
+  said().silent = {{"water", 7200}};
+  said().problems = {
+      {fleet::kSensorSilent, fleet::SilentSensors{1, {{"cold", {{"unit", "a b"}}}}}.encode()}};
+  scrape_after(0s);
+  said() = {};
+  restart();
+  EXPECT_THAT(scrape_after(100s), ElementsAre(Pair("unit=a b", 7300), Pair("water", 7300)));
+
+  last_ = report_.now.utc;
+  restart();
+  EXPECT_THAT(scrape_after(1s), IsEmpty());
+  last_ = 0;
+  restart();
+  EXPECT_THAT(scrape_after(1s), IsEmpty()) << "the end was saved";
 }
 
 TEST_F(SilenceWatchTest, ForgetsARetiredSensor) {
