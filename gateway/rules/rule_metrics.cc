@@ -92,7 +92,8 @@ void Alerts::note_new_episodes() {
       const rules::Episode& episode = last->second.episode;
       const UtcMicros ended = episode.ended == 0 ? report.now.utc : episode.ended;
       const UtcMicros until = std::max(ended, episode.id);
-      const bool is_due = episode.id != 0 && last->second.state != rules::State::withdrawn &&
+      // A device gives a rule an id before its first episode.
+      const bool is_due = episode.count != 0 && last->second.state != rules::State::withdrawn &&
                           until >= std::max(rule.row.time, has_others ? started : 0) &&
                           silence_of({rule, node, each, last->first}, ended) == nullptr;
       new_episodes_.observe({name, node},

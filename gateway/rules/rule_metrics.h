@@ -27,8 +27,7 @@ class RuleMetrics {
     bool fired = false;  // see NewEpisodes
   };
 
-  // Replaces all rows. Beyond `rows_max`, the rules that
-  // fire on most devices lose rows.
+  // Replaces all rows. Beyond `rows_max`, the rules that fire on most devices lose rows.
   void set(std::vector<Firing> rows, std::size_t rows_max = 2000);
   void add_to(telemetry::MetricsPage& page) const;
 
