@@ -4,7 +4,8 @@ The programs are real and have default settings, but their clocks skip the hours
 happens. Prometheus's engine evaluates the shipped rules over their metrics. Each alarm of the story
 must give one alert, which begins in time, has no gap, and ends after its cause. No other may fire.
 """
-# check: medium root targets=shipped,test-skip packages=prometheus,iproute2,util-linux
+# check: long root targets=shipped,test-skip packages=prometheus,iproute2,util-linux
+import re
 from dataclasses import dataclass
 
 import pytest
@@ -106,6 +107,16 @@ class Story:
         def check():
             with self.watcher.open("/metrics") as page:
                 same(f"whether the metrics have {text}", text in page.read().decode(), shown)
+        self.until(check)
+
+    def awaits_end_of_silence(self, stream):
+        """Waits until no target shows the stream as silent. A scrape stands for hours."""
+        def check():
+            for target in self.history.targets:
+                with target.open("/metrics") as page:
+                    found = re.findall(rf'silent_seconds{{.*stream="{stream}"}} (\S+)', page.read().decode())
+                expect(all(float(each) < HOUR for each in found), f"{target.name} shows a silence of {found}")
+        self.skip(REPORT / 2)
         self.until(check)
 
     def begins(self, name, delay, linger=5 * MINUTE, after=REPORT, **labels):
@@ -259,7 +270,7 @@ def test_three_days_of_a_fleet(rig, broker):
     story.sense("meter")
     story.sense("pond-sensors", water="water level=3", left="cold,unit=left t=-20", spare="cold,unit=spare t=-20")
     story.problems.clear()
-    story.skip(MINUTE)
+    story.awaits_end_of_silence("water")
     story.awaits("unit=spare", False)
     story.ends(water, spare, meter, warm)
     story.at(72)
@@ -313,6 +324,7 @@ def test_three_days_of_a_group(rig):
     story.sense("meter")
     story.sense("shed-sensors", water="water level=3")
     story.problems.clear()
+    story.awaits_end_of_silence("water")
     story.ends(away, water, meter)
     story.at(72)
     story.judge()
