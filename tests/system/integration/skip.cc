@@ -33,6 +33,7 @@ Function* next(const char* name) {
 
 std::int64_t wanted_seconds() {
   static const auto* const seconds = [] {
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): the first look at a clock precedes all threads
     const char* const path = std::getenv("TEST_SKIPPED");
     const int file = path != nullptr ? ::open(path, O_RDONLY) : -1;
     void* const memory = ::mmap(nullptr, sizeof(std::int64_t), PROT_READ, MAP_SHARED, file, 0);

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include <map>
+#include <memory>
 #include <string>
 
 #include "common/fleet/silent_sensors.h"
@@ -31,7 +32,7 @@ class SilenceWatchTest : public testing::Test {
       ++questions_;
       return Result<std::optional<UtcMicros>>(last_);
     };
-    watch_.emplace(last_reading, dir_.file("silent_sensors"));
+    watch_ = std::make_unique<SilenceWatch>(last_reading, dir_.file("silent_sensors"));
   }
   replication::Vector::Inputs& said() { return report_.nodes[0].inputs; }
   // Lets time pass, and returns the seconds of each stream and of each series' tags.
@@ -53,7 +54,7 @@ class SilenceWatchTest : public testing::Test {
   int questions_ = 0;
   double unlisted_ = 0;
   test::TempDir dir_;
-  std::optional<SilenceWatch> watch_;
+  std::unique_ptr<SilenceWatch> watch_;
 };
 
 TEST_F(SilenceWatchTest, ASilenceOutlastsTheRestartOfItsDeviceAndEndsWithAReading) {
