@@ -13,7 +13,7 @@ ROOT = pathlib.Path(__file__).parents[3]
 
 def test_prometheus_sees_a_healthy_group_a_firing_rule_and_a_peer_that_is_away(rig):
     guide = (ROOT / "docs/guides/peers.md").read_text()
-    config = re.search(r"# /etc/prometheus/prometheus.yml\n(.*?)```", guide, re.S)[1]
+    config = re.search(r"# /etc/prometheus/prometheus.yml\n(.*?)```", guide, re.DOTALL)[1]
     config = config.replace("15s", "1s").replace("/usr/share/dunlin", str(ROOT / "docker"))
     key = make_key(rig)
     gate, pond = Peer(rig, "raspberrypi", "gateway"), Peer(rig, "pond")
