@@ -50,11 +50,10 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
     file.write_text((lines("imported", range(10, 25), minutes=range(28)) + "\n" +
                      lines("imported-open", range(10, 28), minutes=range(28))).replace("\n", "000\n") + "000\n")
     gate.dunlin("reading", "import", file)
-    batches = [lines("plain", range(30, 150)),
+    batches = [lines("plain", range(30, 150), minutes=range(170)),
                lines("overtaken", range(30, 150), minutes=range(100, 299)),
                lines("overtaken", range(30, 150), minutes=range(100)),
                lines("several", range(30, 50), range(60, 65), range(70, 90), range(100, 120)),
-               lines("open", range(30, 200), minutes=range(200)),
                lines("short", range(30, 39)),
                lines("before", range(-20, 3), minutes=range(-30, 299)),
                lines("silenced", range(30, 150)),
@@ -65,6 +64,8 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
     pond.write(lines("device", range(30, 150)))
     gate.stop()
     gate.start()
+    batches.append(lines("open", range(30, 200), minutes=range(200)))
+    gate.write(batches[-1])
     heard += [("warm", "plain", "ok", 30, 150, 0), ("warm", "overtaken", "ok", 30, 150, 0),
               ("warm", "several", "ok", 100, 120, 2), ("warm", "device", "ok", 30, 150, 0),
               ("twice", "formula", "ok", 30, 150, 0), ("warm", "open", "firing")]
@@ -78,7 +79,7 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
     heard += [("warm", "open", "ok")]
     for batch in batches:
         gate.write(batch)
-    gate.write(lines("plain", range(180, 200), minutes=range(180, 200)))
+    gate.write(lines("plain", range(180, 200), minutes=range(170, 299)))
     heard += [("hot", "firing", "ok"), ("hot", "firing", "ok", 30, 39, 0), ("warm", "plain", "ok", 180, 200, 0)]
     rig.eventually(hears, *heard)
 
