@@ -436,7 +436,7 @@ std::vector<Lineage::Move> Lineage::moves(const Conditions& rule, UtcMicros sinc
 bool Lineage::has_misled(const std::string& condition, UtcMicros since) const {
   if (events_.empty()) return false;
   if (misleads_devices(condition, source_.corrections)) return true;
-  // The names just before each undo.
+  // An undone rename may have misled devices, too. So test the names just before each undo.
   for (const auto& [time, index] : events_) {
     if (time <= since || time == source_.corrections[index].time) continue;
     series::Corrections then;

@@ -54,7 +54,7 @@ class QueryRules {
   // `rules` its instances and problems. New queries take their engines out of `saved`.
   void update(std::map<std::string, ManagedRule>& rules, const node::NodeReport& nodes,
               rules::SavedStates& saved);
-  // Gives the alerts their present names. Call it before update().
+  // Moves each alert to the renamed key of its series. Call it before update().
   void follow(std::shared_ptr<const Lineage> lineage, UtcMicros now);
   bool empty() const { return hosted_.empty(); }
   // Returns the most important change since the last call.

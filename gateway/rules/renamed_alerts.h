@@ -28,8 +28,8 @@ void move_series(const rules::Engine& old, const PresentKeys& present, rules::En
 
 // Gives the series that a device has reported by their written names the present ones.
 void rename_reports(AlertInstance& instance, const PresentKeys& present);
-// Adds the episodes that a device had reported to `continued`, if a rename has since moved its rule
-// to the gateways.
+// If a rename has moved the evaluation of a rule from a device to the gateways, copies the episodes
+// of the device's last report into `continued`.
 void take_over(const ManagedRule& before, const ManagedRule& rule, const NodeId& node,
                rules::SeriesStates& continued);
 // Returns an episode that a device has reported as the gateway that takes it over knows it.

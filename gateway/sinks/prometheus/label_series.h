@@ -31,8 +31,8 @@ class LabelSeries {
   // Continues each series once a minute. Begins and ends series at once if `labels` is another
   // object than in the last call. Does nothing if it is null.
   Result<void> keep_up(const std::shared_ptr<const SinkLabels>& labels, UtcMicros now);
-  // Writes the minutes before and after each reading that is older than the present minute. Leaves
-  // out samples that the server refuses, as it then refuses their readings, too.
+  // Writes samples of the labels for the minutes before and after each reading that is older than
+  // the present minute. Skips those that the server refuses, as it then refuses the readings, too.
   Result<void> cover(const Batch& batch, const SinkLabels& labels, UtcMicros now);
   // Says why the server has refused the samples for some minutes; "" if it has not.
   std::string problem() const;

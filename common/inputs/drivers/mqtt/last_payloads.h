@@ -37,8 +37,9 @@ class LastPayloads {
 };
 
 // Remembers the present and the recent alarms of detectors, also across a crash. A broker's
-// retained message may be older than they are: a power cut takes Mosquitto back by up to half an
-// hour, and a message without the retain flag leaves the older one in place. For one thread.
+// retained message may be older than they are: after a power cut, Mosquitto restores a snapshot of
+// up to 30 minutes ago. And a message without the retain flag leaves the older one in place. Not
+// thread-safe.
 class LastAlarms {
  public:
   struct Source {
