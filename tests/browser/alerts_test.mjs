@@ -126,7 +126,7 @@ scenario('a list of many alerts is short, and an edit keeps the output', async (
     [['*.level < 5 until > 6', `device:${pond.id}`, 'gone', 'pump']]);
   await click(page, 'New rule');
   await control(page, 'Name').fill('hot');
-  for (const [limit, error] of [['2,5', /without a comma/], ['2.5', /Another rule has this name/]]) {
+  for (const [limit, error] of [['1,840', /can mean 1840 or 1\.84/], ['2,5', /Another rule has this name/]]) {
     await control(page, 'Limit').fill(limit);
     await page.keyboard.press('Enter');
     await shows(page, 'dialog [role=alert]', error);

@@ -185,9 +185,9 @@ scenario('the forms compute a cost, a dew point, three phases and a stuck value'
   assert.equal(await control(page, 'Unit').inputValue(), '°C');
 
   await choose(page, 'Compute', 'Energy times a price');
+  await control(page, 'Price').fill('1,320');
+  await shows(page, '.computed-preview', /can mean 1320 or 1\.32/);
   await control(page, 'Price').fill('0,32');
-  await shows(page, '.computed-preview', /without a comma/);
-  await control(page, 'Price').fill('0.32');
   await control(page, 'Name').fill('Cost');
   await control(page, 'Unit').fill('€');
   await confirm(page, 'Save');

@@ -8,6 +8,7 @@ import { isAlone, members } from "../fleet";
 import { DAY, HOUR, MINUTE, duration, symbol } from "../format";
 import { inQuotes, localZone } from "../formula";
 import { describe, fieldLabel, sensorLabel, stateName, tagLabels } from "../metadata";
+import { ambiguityOf, numeral } from "../numbers";
 import { usualSilence } from "../sensor_history";
 import { Condition, inOrder, parseTags } from "../tags";
 import { SIGNS } from "./formula_form";
@@ -135,8 +136,11 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   let tags: ReturnType<typeof tagControl>[] = [];
   let suggestion = 0;  // the timer of the latest suggestSilence(), or 0 if the user has set `hold`
 
+  const takesNumber = () => test.value !== "missing" &&
+    fieldsOf(catalog, stream.value).some(each => each.name === name.value && isNumeric(each));
   const read = (): Comparison => ({
-    stream: stream.value, field: name.value, test: test.value, limit: limit.value.trim(),
+    stream: stream.value, field: name.value, test: test.value,
+    limit: (takesNumber() && numeral(limit.value)) || limit.value.trim(),
     hold: hold.value,
     hours: { from: from.value, to: to.value, days: days.value, zone: zone || localZone() },
     tags: tags.map(tag => tag.read()).filter(([, value]) => value),
@@ -255,6 +259,7 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   follow();
   return {
     text, comparison: () => (controls.disabled ? undefined : read()),
+    problem: () => (!controls.disabled && takesNumber() ? ambiguityOf(limit.value) : ""),
     body: [controls, h("div", { class: "field" }, field("Condition", text), note)],
   };
 }

@@ -3,6 +3,7 @@ import { session } from "../api";
 import { select } from "../dialog";
 import { Child, button, fill, h, prose } from "../dom";
 import { Definition, FIELD_TYPES, KEYS, Key, Setting } from "../input_kinds";
+import { ambiguityOf, numeral } from "../numbers";
 import { Offers } from "./device_system";
 
 type Offered = Offers[string] | undefined;  // undefined while the device has not answered
@@ -23,11 +24,13 @@ const labelled = (label: string, control: Child) => h("label", {}, h("span", {},
 const changed = (element: Element) => element.dispatchEvent(new Event("input", { bubbles: true }));
 let ids = 0;
 
+const takesNumber = ({ control }: Key) => control === "integer" || control === "number";
+
 // Returns a text as it is if it is no number, so that the node can say what is wrong with it.
-function parsed({ control }: Key, text: string) {
+function parsed(key: Key, text: string) {
   if (text === "") return undefined;
-  const number = Number(control === "number" ? text.replace(",", ".") : text);
-  return (control === "integer" || control === "number") && isFinite(number) ? number : text;
+  const number = Number(numeral(text) ?? text);
+  return takesNumber(key) && isFinite(number) ? number : text;
 }
 
 function textControl(key: Key, value?: Setting): Control {
@@ -41,6 +44,7 @@ function textControl(key: Key, value?: Setting): Control {
     // This keeps the browser from filling in the password of the console.
     ...key.secret && { type: "password", autocomplete: "new-password" },
   });
+  if (takesNumber(key)) input.oninput = () => input.setCustomValidity(ambiguityOf(input.value));
   // A bare address gets the scheme of the starting value or of the example.
   const scheme = SCHEME.exec(input.value)?.[0] ?? SCHEME.exec(key.example ?? "")?.[0] ?? "";
   const completed = (text: string) => (text && !text.includes("://") ? scheme + text : text);

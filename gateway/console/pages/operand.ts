@@ -8,10 +8,11 @@ import { nameOf, now } from "../fleet";
 import { DAY, symbol } from "../format";
 import { OPERAND, formulaIn, formulaWord, queryIn } from "../formula";
 import { fieldLabel } from "../metadata";
+import { numberProblem, numeral } from "../numbers";
 import { inOrder, parseTags } from "../tags";
 
 const SENSORS_MAX = 2000, NUMBER = "number";
-export const isNumber = (text: string) => /^-?\d+(\.\d+)?$/.test(text);
+export const isNumber = (text: string) => numeral(text) === text;
 
 // The fields that a formula may use, by the text that names each.
 export type Operands = Map<string, Field>;
@@ -47,10 +48,9 @@ export function addressOfQuery(alert: Alert, condition: string, operands: Operan
 export function numberControl(label: string, value = "", hint?: Element) {
   const input = h("input", { value, autocomplete: "off" });
   function text() {
-    const typed = input.value.trim(), name = label.toLowerCase();
-    if (isNumber(typed)) return typed;
-    throw new Error(typed ? `Write the ${name} in digits without a comma, such as 2.5 or 1000.`
-      : `Enter the ${name}.`);
+    const typed = numeral(input.value);
+    if (typed) return typed;
+    throw new Error(numberProblem(input.value) || `Enter the ${label.toLowerCase()}.`);
   }
   return { element: labelled(label, input, hint), text };
 }

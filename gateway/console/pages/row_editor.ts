@@ -3,6 +3,7 @@
 import { Column, quoted, sql } from "../api";
 import { ask, field } from "../dialog";
 import { button, h, muted } from "../dom";
+import { ambiguityOf, numberProblem, numeral } from "../numbers";
 
 // Converts an SQL literal to the text that the editor shows. NULL becomes an empty text.
 export function textOf(literal: string) {
@@ -16,10 +17,12 @@ const inQuotes = (text: string) => `'${text.replaceAll("'", "''")}'`;
 // Returns the literal for a text that the user typed in place of the literal `before`.
 function literalOf(text: string, { type }: Column, before: string) {
   if (text === "") return "NULL";
-  const isText = type === "TEXT" || (type === "ANY" && before.startsWith("'"));
-  const plain = /^([-+]?(?!0\d)(\d+\.?\d*|\.\d+)(e[-+]?\d+)?|x'([\da-f]{2})*')$/i
-    .test(text.trim());
-  return plain && !isText ? text.trim() : inQuotes(text);
+  if (type === "TEXT" || (type === "ANY" && before.startsWith("'"))) return inQuotes(text);
+  if (/^x'([\da-f]{2})*'$/i.test(text.trim())) return text.trim();
+  const problem = ["INT", "INTEGER", "REAL"].includes(type) ? numberProblem(text) : ambiguityOf(text);
+  if (problem) throw new Error(problem);
+  // A code such as 007 keeps its zeros.
+  return (!/^[-+]?0\d/.test(text.trim()) && numeral(text)) || inQuotes(text);
 }
 
 // Opens the dialog. Without `row`, it adds a new row.

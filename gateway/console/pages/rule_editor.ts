@@ -27,8 +27,6 @@ export interface Suggestion {
   threshold?: number;
 }
 
-const NO_COMMA = "Write the limit without a comma, such as 2.5 or 1000.";
-
 const pathOf = (name: string) => `v1/rules/${encodeURIComponent(name)}`;
 export const channelsIn = (list: string) =>
   list.split(",").map(each => each.trim()).filter(Boolean);
@@ -141,7 +139,6 @@ async function openEditor(given: Suggestion) {
   });
   const preview = new RulePreview(3);
   let suggested = "", tested = "", refreshes = 0;
-  const hasComma = () => builder.comparison() && /[<>=] -?[\d.]+,\d/.test(builder.text.value);
 
   // Returns the condition to save, or rejects with a message for the user.
   async function condition() {
@@ -150,7 +147,7 @@ async function openEditor(given: Suggestion) {
     if (!text || (comparison && comparison.test !== "missing" && !comparison.limit)) {
       throw new Error("Enter a limit to see when this rule would have fired.");
     }
-    if (hasComma()) throw new Error(NO_COMMA);
+    if (builder.problem()) throw new Error(builder.problem());
     return text;
   }
 

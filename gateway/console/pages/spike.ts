@@ -4,6 +4,7 @@ import { field } from "../dialog";
 import { button, fill, h, update } from "../dom";
 import { scaleOf } from "../drawing";
 import { moment } from "../format";
+import { numberInput, numeral } from "../numbers";
 import { Panel, SourceLine } from "../panel";
 import { Range } from "../series";
 import { deleteReadings } from "./corrections";
@@ -34,8 +35,7 @@ function largestSpike(lines: SourceLine[]) {
 export class SpikeSelector {
   private readonly times =
     [0, 1].map(() => h("input", { type: "datetime-local", step: "any", required: true }));
-  private readonly values =
-    [0, 1].map(() => h("input", { type: "number", step: "any", placeholder: "No limit" }));
+  private readonly values = [0, 1].map(() => numberInput({ placeholder: "No limit" }));
   private readonly series = h("select");
   private readonly seriesField = field("Series", this.series);
   private readonly advice = h("p", { class: "muted" });
@@ -60,7 +60,7 @@ export class SpikeSelector {
       const time = this.times[side], value = this.values[side];
       time.oninput = () => time.value && this.edit("times", side, +new Date(time.value));
       value.oninput = () =>
-        this.edit("values", side, value.value ? value.valueAsNumber : side ? Infinity : -Infinity);
+        this.edit("values", side, Number(numeral(value.value) ?? (side ? Infinity : -Infinity)));
     }
     panel.element.querySelector(".legend")!.after(this.form);
     this.form.querySelector("button")!.focus();
@@ -99,8 +99,10 @@ export class SpikeSelector {
     };
     this.box.times.forEach((time, side) =>
       (this.times[side].value = moment(time, bucket < 1000).replace(" ", "T")));
-    this.box.values.forEach((value, side) =>
-      (this.values[side].value = isFinite(value) ? String(value) : ""));
+    this.box.values.forEach((value, side) => {
+      this.values[side].value = isFinite(value) ? String(value) : "";
+      this.values[side].setCustomValidity("");
+    });
     this.show(line);
   }
 
