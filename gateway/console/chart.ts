@@ -3,8 +3,9 @@ import Dygraph from "dygraphs";
 import { Field } from "./api";
 import { bandDrawing } from "./band";
 import { fill, h, muted, update } from "./dom";
-import { COLOURS, Drawing, LINES_MAX, Line, linesDrawing } from "./drawing";
+import { Drawing, LINES_MAX, Line, linesDrawing, swatchesOf } from "./drawing";
 import { moment, symbol } from "./format";
+import { COLOURS } from "./quantity";
 import { Range, runsOf } from "./series";
 import "./chart.css";
 
@@ -147,9 +148,10 @@ export class Chart {
   }
 
   // Draws lines, or a band if there are more than LINES_MAX. The element must be in the document.
+  // A line without a field has that of the chart.
   draw(lines: Line[], range: Range) {
     const make = lines.length > LINES_MAX ? bandDrawing : linesDrawing;
-    this.show(make(lines, range, this.field.unit));
+    this.show(make(lines.map(line => ({ field: this.field, ...line })), range, this.field.unit));
   }
 
   show(drawing: Drawing) {
@@ -176,8 +178,8 @@ export class Chart {
     const digits = Math.log10(Math.max(1, ...scale.map(Math.abs)) / (scale[1] - scale[0]));
     const options = {
       labels: ["time", ...lines.map((_, index) => String(index))],
-      colors: lines.map((_, index) =>
-        colour(`--line-${index % COLOURS}`) + (stressed < 0 || index === stressed ? "" : "30")),
+      colors: swatchesOf(lines).map((swatch, index) =>
+        colour(`--${swatch}`) + (stressed < 0 || index === stressed ? "" : "30")),
       series: Object.fromEntries(lines.map((_, index) =>
         [index, { strokePattern: index < COLOURS ? null : [6, 3] }])),
       gridLineColor: colour("--border"), axisLineColor: colour("--border"),

@@ -32,7 +32,7 @@ export async function fieldsOf(subject: Subject): Promise<Field[]> {
   return fields.every(field => field.type) ? fields : find(SECOND);
 }
 
-export const isState = ({ type, kind }: Field) =>
+export const isState = ({ type, kind }: Pick<Field, "type" | "kind">) =>
   type === "text" || kind === "state" || (type === "bool" && !kind);
 
 // Names the axis that a field needs, such as "°C" or "kWh counter".

@@ -1,12 +1,15 @@
 // What a chart shows: lines, dots or bars. band.ts and timeline.ts have further drawings.
 import { measured, measuredAll } from "./format";
 import { compass } from "./metadata";
+import { COLOURS, Measure, coloursOf } from "./quantity";
 import { Point, Range, runsOf } from "./series";
 
-// chart.css has this many colours. Further lines repeat them with dashes.
-export const COLOURS = 12, LINES_MAX = 2 * COLOURS;
-const swatchOf = (index: number) => `line-${index % COLOURS}${index < COLOURS ? "" : " dashed"}`;
-export interface Line { name: string; points: Point[]; href?: string }
+export const LINES_MAX = 2 * COLOURS;  // the second dozen repeats the colours with dashes
+export interface Line { name: string; points: Point[]; href?: string; field?: Measure }
+
+// Returns the name of each line's colour, which is both a class and a variable of chart.css.
+export const swatchesOf = (lines: Line[]) =>
+  coloursOf(lines.map(line => line.field)).map(colour => `line-${colour}`);
 
 // `x` and `y` turn a time and a value into pixels. `colour` looks up a variable of CSS.
 export interface Canvas {
@@ -82,8 +85,9 @@ function extremes({ name, points }: Line, unit: string) {
   return `${name}: from ${measured(low, unit)} to ${measured(high, unit)}`;
 }
 
-const entriesOf = (lines: Line[], values: string[]) => lines.map(({ name, href }, index): Entry =>
-  ({ name, href, swatch: swatchOf(index), value: values[index] }));
+const entriesOf = (lines: Line[], values: string[]) => swatchesOf(lines).map((swatch, index): Entry =>
+  ({ name: lines[index].name, href: lines[index].href, value: values[index],
+    swatch: index < COLOURS ? swatch : `${swatch} dashed` }));
 
 // Draws up to LINES_MAX lines. A band around each line shows its minimum and maximum.
 export function linesDrawing(lines: Line[], range: Range, unit: string): Drawing {
@@ -135,9 +139,9 @@ export function directionsDrawing(lines: Line[], range: Range): Drawing {
   return {
     range, lines: [], scale: [0, 360],
     ticks: [0, 90, 180, 270, 360].map(degrees => [degrees, compass(degrees)]),
-    paint: ({ context, x, y, colour }) => lines.forEach(({ points }, index) => {
-      context.fillStyle = colour(`--line-${index}`);
-      for (const { time, mean } of points) {
+    paint: ({ context, x, y, colour }) => swatchesOf(lines).forEach((swatch, index) => {
+      context.fillStyle = colour(`--${swatch}`);
+      for (const { time, mean } of lines[index].points) {
         context.beginPath();
         context.arc(x(time), y(mean), 2.2, 0, 2 * Math.PI);
         context.fill();
@@ -165,9 +169,9 @@ export function barsDrawing(
     `${extremes(line, unit)}, bars: ${line.points.length}, ${totals[index]}.`;
   return {
     range: [around(from)[0], around(to - 1)[1]], lines: [], scale: [low, high > low ? high : 1],
-    paint: ({ context, x, y, colour }) => lines.forEach(({ points }, index) => {
-      context.fillStyle = colour(`--line-${index}`);
-      for (const { time, mean } of points) {
+    paint: ({ context, x, y, colour }) => swatchesOf(lines).forEach((swatch, index) => {
+      context.fillStyle = colour(`--${swatch}`);
+      for (const { time, mean } of lines[index].points) {
         const [left, right] = around(time).map(x), width = 0.8 * (right - left) / lines.length;
         context.fillRect(left + 0.1 * (right - left) + index * width, y(0),
           Math.max(1, width), y(mean) - y(0) || -1);

@@ -17,7 +17,7 @@ import {
 import { changesLabels } from "./device_groups";
 import { Child, button, fill, h, muted, toggle, update } from "./dom";
 import {
-  COLOURS, Drawing, LINES_MAX, Limit, Line, barsDrawing, directionsDrawing, linesDrawing, withLimits,
+  Drawing, LINES_MAX, Limit, Line, barsDrawing, directionsDrawing, linesDrawing, withLimits,
 } from "./drawing";
 import { askToFetch } from "./fetch";
 import { nameOf } from "./fleet";
@@ -26,6 +26,7 @@ import { describe, fieldLabel } from "./metadata";
 import { Page } from "./page";
 import { rangeText } from "./pages/date_picker";
 import { TimeWindow } from "./pages/time_window";
+import { COLOURS } from "./quantity";
 import { Range, Selection, Series, bucketFor, countSeries, idOf, loadChanges } from "./series";
 import { Condition, inOrder } from "./tags";
 import { Swatch, timelineDrawing } from "./timeline";
@@ -39,7 +40,7 @@ export interface PanelOptions {
   onAxis?: (axis: string) => void;  // without it, the panel changes its axis itself
 }
 // `filter` selects only this line among those of its stream.
-export interface SourceLine extends Line, Described { stream: string; filter: Filter }
+export interface SourceLine extends Omit<Line, "field">, Described { stream: string; filter: Filter }
 // A field that has series on the chart's axis. `sample` is that field as one of these has it.
 interface Part {
   field: Field; own: (node: string) => Field; sample: Field; filter: Filter; series: Series;

@@ -4,6 +4,7 @@ import { sensorPage } from "./firing";
 import { ago, members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
 import { compass, stateName } from "./metadata";
+import { tint } from "./quantity";
 import { Trend, VALUES_SHOWN, subjectOf } from "./sensor_history";
 import { Latest, Sensor, isDiagnostic, isState } from "./sensor_list";
 
@@ -107,7 +108,7 @@ export class SensorCard {
     });
     const fullName = sensor.words.map(word => word.text).join(", ");
     this.element.className = `card sensor ${alerts.length ? "critical" : silent ? "warning" : ""}`;
-    this.element.dataset.type = sensor.type;
+    tint(this.element, main.field);
     Object.assign(this.link, { href: addressOf(sensor, trend), title: fullName });
     update(this.link, title.text);
     update(this.about, rest.map(word => word.text).join(" · "));

@@ -6,6 +6,7 @@ import { Alert } from "./firing";
 import { nameOf, status } from "./fleet";
 import { DAY, SECOND } from "./format";
 import { describe, fieldLabel, loadMetadata, retirementsOf, sensorLabel, sensorRoom } from "./metadata";
+import { quantityOf } from "./quantity";
 import { NAME_KEYS, Tags, parseTags, tagsId } from "./tags";
 
 // The newest value of a field. `label` is empty if the sensor's name says it all.
@@ -53,11 +54,6 @@ const MAIN_FIELDS = [/^(contact|occupancy|presence|motion|water.leak|smoke)$/i,
 const MINOR_FIELDS = [/^batt(ery)?(_level|_low)?$/i,
   new RegExp("^(link.?quality|rssi|snr|signal|wi-?fi|(battery.)?voltage|" +
     "device.temp|last.seen|update|uptime|tamper|child.lock|power.o)", "i")];
-// These patterns match "FIELD UNIT".
-const TYPES = Object.entries({
-  Climate: /temp|humid| (Cel|°[CF])$/i, Water: /moist|rain| (m3|m³|[lL])$/i,
-  Energy: /power|energy|current| k?(Wh?|V|A)$/, Air: /co2|voc|pm[12]|wind| (ppm|ppb|hPa)$/i,
-});
 
 function rankOf({ field, value, time }: Latest, newest: number) {
   if (field.position !== undefined) return field.position - 1e9;
@@ -74,8 +70,8 @@ function rankOf({ field, value, time }: Latest, newest: number) {
 export const isDiagnostic = (latest: Latest) => rankOf(latest, 0) > 200;
 export const isMinor = (latest: Latest) => rankOf(latest, 0) >= 200;  // also true for its battery
 
-const typeOf = (main: Latest) => (isState(main) ? "States" : TYPES.find(([, pattern]) =>
-  pattern.test(`${main.label} ${main.field.unit}`))?.[0] ?? "");
+const typeOf = (main: Latest) =>
+  quantityOf({ ...main.field, label: main.label, ...isState(main) && { kind: "state" } }).type;
 
 // Home Assistant writes an entity's state as `value` or `state`, and its attributes as further
 // fields. It names the stream after the unit, or after the entity if that has no unit.

@@ -1,8 +1,9 @@
 // Draws the states of switches and texts over time, with a lane for each series.
 import { Field } from "./api";
-import { COLOURS, Drawing, Line } from "./drawing";
+import { Drawing, Line } from "./drawing";
 import { duration } from "./format";
 import { stateName } from "./metadata";
+import { COLOURS, coloursOf } from "./quantity";
 import { Point, Range } from "./series";
 import { inOrder } from "./tags";
 
@@ -62,10 +63,11 @@ export function timelineDrawing(all: (Line & { field: Field })[], range: Range,
   const active = totals(lanes.flatMap(({ spans, field }) =>
     spans.filter(({ state }) => state !== resting(field)))).map(([state]) => state);
   const coloured = active.slice(0, COLOURS).sort(inOrder);
+  const colours = coloursOf(coloured.map(name => ({ name, kind: "state" })));
   const grey = [...new Set(all.flatMap(({ field }) => resting(field) ?? [])),
     ...active.length > COLOURS ? ["others"] : []].join(", ");
   const swatch = (state: string, field: Field) => (state !== resting(field) && coloured.includes(state)
-    ? `line-${coloured.indexOf(state)}` : "state-off");
+    ? `line-${colours[coloured.indexOf(state)]}` : "state-off");
   const stateAt = (spans: Span[], time?: number) => (time === undefined
     ? spans[spans.length - 1]
     : spans.find(({ from, to }) => time >= from && time < to));
@@ -94,7 +96,7 @@ export function timelineDrawing(all: (Line & { field: Field })[], range: Range,
       }
     }),
     legend: time => [
-      ...coloured.map((name, index) => ({ name, swatch: `line-${index}`, value: "" })),
+      ...coloured.map((name, index) => ({ name, swatch: `line-${colours[index]}`, value: "" })),
       ...grey ? [{ name: grey, swatch: "state-off", value: "" }] : [],
       ...lanes.map(({ name, href, spans }) =>
         ({ name, href, swatch: "state-none", value: stateAt(spans, time)?.state ?? "–" }))],

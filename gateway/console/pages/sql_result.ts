@@ -62,7 +62,7 @@ function linesOf(result: Rows, streams: string[]) {
   // Sensors with equal names keep their texts, or their lines would become one.
   const uses = new Map<string, number>();
   for (const name of given.values()) uses.set(name, (uses.get(name) ?? 0) + 1);
-  const lines = new Map<string, Point[]>();
+  const lines = new Map<string, Line>();
   for (const row of rows) {
     const time = row[at], texts = textsOf(row), sensor = given.get(texts.join());
     const words = sensor ? [sensor, ...(uses.get(sensor)! > 1 ? texts : [])] : texts;
@@ -70,15 +70,17 @@ function linesOf(result: Rows, streams: string[]) {
       const mean = row[index];
       const name = [...words, ...(words.length && numeric.length === 1 ? [] : [columns[index]])].join(" · ");
       if (typeof time !== "number" || typeof mean !== "number") continue;
-      if (!lines.has(name)) lines.set(name, []);
-      lines.get(name)!
+      if (!lines.has(name)) {
+        lines.set(name, { name, points: [], field: { name: columns[index], unit: units?.[index] ?? "" } });
+      }
+      lines.get(name)!.points
         .push({ time: Math.floor(time / 1000), count: 1, mean, min: mean, max: mean });
     }
   }
   const all = new Set(numeric.map(index => units?.[index] ?? ""));
   return {
-    lines: [...lines].sort(([a], [b]) => inOrder(a, b)).map(([name, points]): Line =>
-      ({ name, points: points.sort((a, b) => a.time - b.time) })),
+    lines: [...lines.values()].sort((a, b) => inOrder(a.name, b.name))
+      .map(line => ({ ...line, points: line.points.sort((a, b) => a.time - b.time) })),
     unit: all.size === 1 ? [...all][0] : "",
     hasTime: at >= 0,
   };
@@ -152,7 +154,7 @@ export class SqlResult {
       lines.reduce((last, { points }) => Math.max(last, points[points.length - 1].time + 1), 0)];
     this.zoom = zoom;
     this.reset.hidden = !zoom;
-    this.chart!.draw(lines.map(({ name, points }) =>
-      ({ name, points: pointsIn(points, range, lines.length) })).filter(line => line.points.length), range);
+    this.chart!.draw(lines.map(line => ({ ...line, points: pointsIn(line.points, range, lines.length) }))
+      .filter(line => line.points.length), range);
   }
 }
