@@ -99,7 +99,7 @@ paths:
           schema: {$ref: "#/components/schemas/Texts"}
         - $ref: "#/components/parameters/from"
         - {name: to, in: query, schema: {$ref: "#/components/schemas/Time"}}
-        - {name: bucket, in: query, schema: {type: string, default: 1h}}
+        - {name: bucket, in: query, description: "A length such as 15m or 1mo, or `all` for exactly the range.", schema: {type: string, default: 1h}}
         - {name: points, in: query, schema: {type: integer, minimum: 2, maximum: 10000}}
         - {name: node, in: query, schema: {$ref: "#/components/schemas/Texts"}}
         - {name: device, in: query, schema: {$ref: "#/components/schemas/Texts"}}

@@ -139,6 +139,14 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
   }
   DUNLIN_ASSIGN(const query::Reader::Span range,
                 range_of(reader, request, view, points.has_value(), zone.value_or(TimeZone())));
+  if (bucket == "all") {
+    if (question.fill != SeriesRequest::Fill::none || request.parameter("values") == "changes")
+      return {Errc::invalid_argument, "a fill and changes need a bucket such as '1d', not 'all'"};
+    question.local = zone;  // for the periods of a formula
+    if (request.parameter("from")) question.time_min = range.first;
+    if (request.parameter("to")) question.time_max = range.last;
+    return question;
+  }
   DUNLIN_ASSIGN(const std::int64_t fitting, points ? bucket_for(*points, range) : std::int64_t{0});
   DUNLIN_TRY(question.set_buckets(
       points ? std::to_string(fitting / 1000) + "ms" : bucket.value_or("1h"), zone));
@@ -182,7 +190,7 @@ class SeriesAnswer {
         "the answer is too large; select fewer series or a shorter time, or ask without fill"};
     // How long the last value holds depends on whether the range has an end.
     const bool is_open = question.asks_for_all_time();
-    if (question.fill != SeriesRequest::Fill::none ||
+    if (question.bucket == 0 || question.fill != SeriesRequest::Fill::none ||
         (is_open && std::ranges::any_of(question.aggregates, &query::Aggregate::holds)) ||
         question.time_max <= question.bucket_at(question.time_min).last)
       return table.error();

@@ -75,6 +75,23 @@ TEST_F(SeriesEndpoint, SummarisesEachDevice) {
   EXPECT_EQ(rows({{"bucket", "1d"}, {"node", second_.node()}}), "-12b103 ");
 }
 
+TEST_F(SeriesEndpoint, TheBucketAllHasExactlyTheRange) {
+  const auto sum = [&](std::int64_t from, std::int64_t to) {
+    const http::Response response = ask({{"bucket", "all"},
+                                         {"values", "sum"},
+                                         {"node", first_.node()},
+                                         {"timezone", "Europe/Berlin"},
+                                         {"from", std::to_string(from)},
+                                         {"to", std::to_string(to)}});
+    const json found = json::parse(response.body)["rows"];
+    return found.size() == 1 ? found[0][4].get<int>() : -1;
+  };
+  EXPECT_EQ(sum(kNoon, kNoon + 2 * kHour), 9);
+  EXPECT_EQ(sum(kNoon + 1, kNoon + 2 * kHour - 1), 3);
+  EXPECT_EQ(ask({{"bucket", "all"}, {"fill", "null"}}).status, 400);
+  EXPECT_EQ(ask({{"bucket", "all"}, {"values", "changes"}}).status, 400);
+}
+
 TEST_F(SeriesEndpoint, KeepsSeriesApartUnlessTheyAreGrouped) {
   const auto measure = [](Origin& origin,
                           const std::vector<std::tuple<const char*, const char*, int>>& readings) {
