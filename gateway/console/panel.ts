@@ -4,13 +4,14 @@ import { bandDrawing } from "./band";
 import { ChangeList, Listed } from "./changes";
 import { Chart } from "./chart";
 import {
+  AS_BARS, Part, Unjoinable, fieldIn, joins, labelsOf, planOf, selectionOf, showsStates, unitOf,
+  usualAggregate,
+} from "./chart_plan";
+import {
   Aggregates, Options, Subject, aggregates, mayBeCorrected, membersOf, optionsOf, paramsOf,
   subjectsOf,
 } from "./chart_query";
-import {
-  Described, Filter, axisOf, disputeWarning, fieldByNode, fieldsOf, isState, narrowed, survey,
-  withNames,
-} from "./chart_sources";
+import { Described, Filter, axisOf, disputeWarning, withNames } from "./chart_sources";
 import {
   PERIODS, mayCount, onlyRises, periodAround, periodFor, periodLabels, periodText,
 } from "./counter";
@@ -22,13 +23,13 @@ import {
 import { askToFetch } from "./fetch";
 import { nameOf } from "./fleet";
 import { HOUR, SECOND, duration, moment, number, symbol } from "./format";
-import { describe, fieldLabel } from "./metadata";
+import { fieldLabel } from "./metadata";
 import { Page } from "./page";
 import { rangeText } from "./pages/date_picker";
 import { TimeWindow } from "./pages/time_window";
 import { COLOURS } from "./quantity";
 import { Range, Selection, Series, bucketFor, countSeries, idOf, loadChanges } from "./series";
-import { Condition, inOrder } from "./tags";
+import { Condition } from "./tags";
 import { Swatch, timelineDrawing } from "./timeline";
 
 export interface PanelOptions {
@@ -41,10 +42,6 @@ export interface PanelOptions {
 }
 // `filter` selects only this line among those of its stream.
 export interface SourceLine extends Omit<Line, "field">, Described { stream: string; filter: Filter }
-// A field that has series on the chart's axis. `sample` is that field as one of these has it.
-interface Part {
-  field: Field; own: (node: string) => Field; sample: Field; filter: Filter; series: Series;
-}
 // What the points are. The aggregate "" is the mean with its band, and "durations" a timeline.
 // `bucket` is their length in milliseconds, unless `period` names a local period. They cover `range`.
 interface Shown {
@@ -52,10 +49,6 @@ interface Shown {
   selections: Selection[]; asRows: boolean; overTime: boolean;
 }
 
-// The values of these aggregates add up over time. All others get lines.
-const AS_BARS = ["increase", "integral", "sum", "count"];
-const BY_KIND: Record<string, string> =
-  { measurement: "mean", counter: "increase", amount: "sum", direction: "circular_mean" };
 // No band can summarise states or directions, so their charts show only the first series.
 const SERIES_SHOWN = new Map([["durations", LINES_MAX], ["circular_mean", COLOURS]]);
 const POINTS_MAX = 300_000;  // of all series of a chart together
@@ -65,18 +58,6 @@ const ROW_BYTES_MAX = 20e6;  // of the rows of a view
 // number of series of each query. `counters` has the longest span over which a field only rose, so
 // a counter stays one when the user zooms into a time in which it stood still.
 const lineCounts = new Map<string, number>(), counters = new Map<string, number>();
-
-// Returns nothing if only the readings can tell. The gateway computes no increase of a view.
-const usualAggregate = ({ kind = "", ofView }: Field) =>
-  (ofView && kind === "counter" ? undefined : BY_KIND[kind]);
-
-function unitOf(unit: string, aggregate: string) {
-  if (aggregate === "count" || aggregate === "circular_mean") return "";
-  if (/^duration\b/.test(aggregate)) return "s";
-  if (aggregate === "rate") return `${symbol(unit)}/s`;
-  if (aggregate !== "integral") return unit;
-  return /^[kMm]?[WA]$/.test(unit) ? `${unit}h` : [symbol(unit), "h"].filter(Boolean).join("·");
-}
 
 // The charts of one stream mostly have the same note, so only the first one shows it.
 function hideRepeatedNotes() {
@@ -183,35 +164,17 @@ export class Panel {
   }
 
   get joins() {
-    return this.options.group.length > 0 || this.options.byDevice;
+    return joins(this.options);
   }
 
-  // Chooses the axis, by default the most common one, and finds the fields that have series on it.
   private async plan() {
-    const { subject, options, caches } = this, fields = await fieldsOf(subject);
-    const surveys = await Promise.all(fields.map((field, index) =>
-      (field.type ? survey(field, options, this.window.range, caches[index][1]) : [])));
-    const all = surveys.flat().map(each => axisOf(each.field));
-    const amount = (axis: string) => all.filter(each => each === axis).length;
-    const axes = [...new Set(all)].sort(inOrder);
-    const axis = axes.find(each => each === subject.axis) ??
-      [...axes].sort((a, b) => amount(b) - amount(a))[0];
-    const owns = await Promise.all(fields.map((field, index) =>
-      fieldByNode(field, surveys[index].map(each => each.node))));
-    const parts = fields.flatMap((field, index): Part[] => {
-      const sample = surveys[index].find(each => axisOf(each.field) === axis)?.field;
-      if (!sample) return [];
-      const filter = narrowed(options, surveys[index], axis);
-      if (!filter && this.joins) {
-        this.lines = [];
-        throw new Error(`These series cannot be joined: ${axes.join(", ")}. Filter them first.`);
-      }
-      return [{ field, own: owns[index], sample, filter: filter ?? options,
-        series: caches[index][0] }];
-    });
-    const field = parts[0]?.sample ?? fields[0];
+    const { field, axes, parts, unknown } =
+      await planOf(this.subject, this.options, this.window.range, this.caches).catch(error => {
+        if (error instanceof Unjoinable) this.lines = [];
+        throw error;
+      });
     if (this.field && axisOf(this.field) !== axisOf(field)) this.lines = [];
-    Object.assign(this, { axes, parts, field, unknown: fields.filter(each => !each.type) });
+    Object.assign(this, { axes, parts, field, unknown });
     return field;
   }
 
@@ -222,9 +185,8 @@ export class Panel {
     try {
       const [field, known] = await Promise.all([this.plan(), aggregates()]);
       this.aggregates = known;
-      const asStates = field.type === "text" ? chosen !== "count" : isState(field) && !chosen;
       const aggregate = chosen || usualAggregate(field);
-      if (asStates) await this.request("durations", "");
+      if (showsStates(field, chosen)) await this.request("durations", "");
       else if (aggregate) await this.request(aggregate === "mean" ? "" : aggregate, period);
       else if (field.ofView) await this.request("", "", true);
       else await this.requestFitting(field, period);
@@ -274,10 +236,7 @@ export class Panel {
     // Where nobody has chosen the mean, the node weights a measurement by time.
     const overTime = !aggregate && !options.aggregate && !this.raw && parts.every(({ sample }) =>
       !sample.ofView && (sample.kind || "measurement") === "measurement");
-    const byDevice = options.byDevice && !asStates;
-    const group = asStates ? [] : byDevice && !options.group.length ? [""] : options.group;
-    const selection = ({ field: { stream, name }, filter: { nodes, labels, where } }: Part) =>
-      ({ stream, fields: [name], nodes, labels, where, group, byDevice });
+    const selection = (part: Part) => selectionOf(part, asStates ? undefined : options);
     let bucket = fitting();
     const loadAll = async (bytesMax?: number) => (await Promise.all(parts.map(part =>
       part.series.load(selection(part), range, bucket,
@@ -304,7 +263,7 @@ export class Panel {
       { aggregate, period, bucket, range, selections: parts.map(selection), asRows, overTime };
     // A period that begins at the end of the range lies outside of it.
     this.lines = this.linesOf(period ? -Infinity : range[0] - bucket,
-      period || asBars ? range[1] - 1 : range[1], group.length > 0);
+      period || asBars ? range[1] - 1 : range[1], !asStates && this.joins);
     const { lines: drawn } = this;
     const listed = parts.filter(part => asStates && !part.field.computed).map(async part => {
       const { stream, name } = part.field;
@@ -318,12 +277,13 @@ export class Panel {
 
   private linesOf(after: number, until: number, joined: boolean): SourceLine[] {
     const axis = axisOf(this.field!);
-    const all = this.parts.flatMap(({ field, own, sample, filter: { nodes, labels, where }, series }) => {
+    const all = this.parts.flatMap(part => {
+      const { field, filter: { nodes, labels, where }, series } = part;
       const { stream, name } = field;
       const keys = [...new Set(series.sources.flatMap(source => Object.keys(source.tags)))];
       return series.sources.map(({ node, tags }) => ({
         stream, node, tags,
-        field: joined ? { ...sample, label: field.label } : describe(stream, node, tags, own(node)),
+        field: fieldIn(part, { node, tags }, joined),
         filter: { nodes: node ? [node] : nodes, labels: node ? [] : labels, where: [
           ...where.filter(([key]) => !keys.includes(key)),
           ...keys.map((key): Condition => [key, tags[key] ?? ""])] },
@@ -359,10 +319,8 @@ export class Panel {
 
   // Returns the labels of the fields that the chart shows.
   get title() {
-    const fields = this.lines.length || !this.field ? this.lines.map(line => line.field)
-      : [this.field];
-    const labels = [...new Set(fields.map(fieldLabel))];
-    return labels.slice(0, 2).join(", ") + (labels.length > 2 ? ", …" : "") || this.subject.field;
+    return labelsOf(this.lines.length || !this.field ? this.lines : [{ field: this.field }]) ||
+      this.subject.field;
   }
 
   // Returns the drawing, and sentences that say what it shows.
