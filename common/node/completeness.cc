@@ -55,7 +55,7 @@ nlohmann::json withheld_json(const series::ReadSet::Withheld& withheld) {
   return {{"summarised", withheld.summarised},
           {"lacking", withheld.lacking},
           {"cut_seconds", withheld.cut_seconds},
-          {"note", withheld.note()}};
+          {"note", withheld.note().text()}};
 }
 
 }  // namespace
@@ -155,10 +155,16 @@ std::string Completeness::lateness() const {
   return text;
 }
 
-Warnings Completeness::warnings() const {
-  Warnings all = read_set_.warnings();
+std::vector<series::ReadSet::Note> Completeness::notes() const {
+  std::vector<series::ReadSet::Note> all = read_set_.notes();
   if (std::string late = lateness(); !late.empty())
     all.insert(all.begin(), {Warning::Code::incomplete, std::move(late)});
+  return all;
+}
+
+Warnings Completeness::warnings() const {
+  Warnings all;
+  for (const series::ReadSet::Note& each : notes()) all.push_back({each.code, each.text()});
   return all;
 }
 
@@ -206,7 +212,7 @@ std::string Completeness::to_json() const {
               {"withheld", withheld_json(read_set_.withheld)},
               {"expired", read_set_.expired},
               {"hourly_warning", read_set_.hourly_warning()},
-              {"coded_warnings", query::coded_warnings_json(warnings())},
+              {"coded_warnings", query::coded_warnings_json(notes())},
               {"warnings", query::warning_texts_json(read_set_.warnings())},
               {"note", note()},
               {"question", std::move(question)}}

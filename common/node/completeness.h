@@ -36,6 +36,7 @@ class Completeness {
   std::string to_json() const;
 
  private:
+  std::vector<series::ReadSet::Note> notes() const;  // returns warnings() in parts
   using Gap = MissingReadings::Gap;
   std::string describe(const Gap& gap) const;
   std::optional<UtcMicros> may_change_from() const;

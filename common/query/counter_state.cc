@@ -203,17 +203,15 @@ double CounterState::amount_of_jump(const CounterStep& step, std::optional<doubl
   if (earlier_ && later && !ends_rollup_ && is_lone_jump(*earlier_, from, to, *later)) {
     const CounterCourse::Jump jump = course_around(times).judge(step);
     if (jump == CounterCourse::Jump::exchange) {
-      warn(
-          "The answer takes a jump of a counter for the exchange of its meter. If it is "
-          "consumption, run `dunlin reading exchange --consumption` on a gateway. The jump is at",
-          step);
+      warn("The answer takes a jump of a counter for the exchange of its meter. The jump is at",
+           step,
+           {"consumption",
+            "If it is consumption, run `dunlin reading exchange --consumption` on a gateway."});
       return 0;
     }
     if (jump == CounterCourse::Jump::doubtful) {
-      warn(
-          "The answer counts a large jump of a counter. If its meter was exchanged, run `dunlin "
-          "reading exchange` on a gateway. The jump is at",
-          step);
+      warn("The answer counts a large jump of a counter. The jump is at", step,
+           {"exchange", "If its meter was exchanged, run `dunlin reading exchange` on a gateway."});
     }
   }
   if (falls_below_zero(from, to))
@@ -264,13 +262,14 @@ void CounterState::warn_of_spreading() {
       utc_second_text(divided_from_) + " for " + cells_.name);
 }
 
-void CounterState::warn(const char* sentence, const CounterStep& step) {
+void CounterState::warn(const char* sentence, const CounterStep& step,
+                        const series::ReadSet::Advice& advice) {
   if (!cells_.shared.read_set.has_room(sentence)) return;
   char text[32];
   const std::string number(text, std::to_chars(text, text + sizeof text, step.to).ptr);
-  cells_.shared.read_set.warn(
-      Warning::Code::approximate, sentence,
-      utc_second_text(step.times.last) + " " + cells_.name + " = " + number);
+  cells_.shared.read_set.warn(Warning::Code::approximate, sentence,
+                              utc_second_text(step.times.last) + " " + cells_.name + " = " + number,
+                              advice);
 }
 
 }  // namespace dunlin::query

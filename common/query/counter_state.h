@@ -47,7 +47,8 @@ class CounterState {
   void add_rise(UtcMicros time, const Accumulator::Rise& rise);
   void flush_rise();
   void warn_of_spreading();
-  void warn(const char* sentence, const CounterStep& step);
+  void warn(const char* sentence, const CounterStep& step,
+            const series::ReadSet::Advice& advice = {});
 
   FieldCells cells_;
   const Catalog::Log& log_;

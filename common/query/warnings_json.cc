@@ -4,10 +4,14 @@
 
 namespace dunlin::query {
 
-nlohmann::json coded_warnings_json(const Warnings& warnings) {
+nlohmann::json coded_warnings_json(const std::vector<series::ReadSet::Note>& notes) {
   nlohmann::json all = nlohmann::json::array();
-  for (const auto& [code, text] : warnings)
-    all.push_back({{"code", to_string(code)}, {"text", text}});
+  for (const series::ReadSet::Note& note : notes) {
+    all.push_back({{"code", to_string(note.code)}, {"text", note.text()}});
+    if (note.advice.code.empty()) continue;
+    all.back()["finding"] = note.finding;
+    all.back()["advice"] = note.advice.code;
+  }
   return all;
 }
 

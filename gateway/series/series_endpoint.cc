@@ -185,9 +185,9 @@ class SeriesAnswer {
     Result<query::Table> table = reader_.series(question, {.rows_max = rows_in_memory_});
     if (table.ok() && !table->truncated) return send_rows(*table);
     if (!table.ok() && table.error().code != Errc::too_large) return table.error();
-    table = Error{
-        Errc::too_large,
-        "the answer is too large; select fewer series or a shorter time, or ask without fill"};
+    table = Error{Errc::too_large,
+                  std::string("the answer is too large; select fewer series or a shorter time") +
+                      (question.fill == SeriesRequest::Fill::none ? "" : ", or ask without fill")};
     // How long the last value holds depends on whether the range has an end.
     const bool is_open = question.asks_for_all_time();
     if (question.bucket == 0 || question.fill != SeriesRequest::Fill::none ||

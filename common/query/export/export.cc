@@ -686,10 +686,9 @@ Result<std::string> export_page(Reader& reader, const json& asked, std::size_t p
     DUNLIN_TRY(view ? page.add_view(reader, *view) : page.add_stream(reader));
   }
   constexpr auto kReplace = json::error_handler_t::replace;
-  const Warnings warnings = reader.read_set().warnings();
   json head{{"rows", page.rows},
-            {"coded_warnings", coded_warnings_json(warnings)},
-            {"warnings", warning_texts_json(warnings)}};
+            {"coded_warnings", coded_warnings_json(reader.read_set().notes())},
+            {"warnings", warning_texts_json(reader.read_set().warnings())}};
   if (!page.is_last) head["next"] = json(page.at).dump(-1, ' ', false, kReplace);
   return std::move(page.text.insert(0, head.dump(-1, ' ', false, kReplace) + '\n'));
 }

@@ -51,7 +51,7 @@ std::string listed_devices(const std::map<std::string, std::string>& devices) {
 
 }  // namespace
 
-std::string ReadSet::Withheld::note() const {
+ReadSet::Note ReadSet::Withheld::note() const {
   std::string text;
   if (!summarised.empty()) {
     text += " The answer uses summaries of " + listed_devices(summarised) +
@@ -65,9 +65,12 @@ std::string ReadSet::Withheld::note() const {
   if (!lacking.empty())
     text += " The answer lacks withheld readings of " + listed_devices(lacking) + ".";
   if (corrected) text += " Corrections have made some of their summaries unusable.";
+  Note note{lacking.empty() ? Warning::Code::approximate : Warning::Code::incomplete,
+            text.erase(0, 1)};
   if (cut_seconds > 0 || !lacking.empty())
-    text += " `dunlin reading fetch` gets the raw readings that a device still has.";
-  return text.empty() ? text : text.substr(1);
+    note.advice = {"fetch",
+                   "`dunlin reading fetch` gets the raw readings that a device still has."};
+  return note;
 }
 
 Totals PeriodSummary::totals(const Catalog::TotalsPlaces& places) const {

@@ -604,9 +604,9 @@ void SeriesSet::note_words(const Series& series) {
     if ((only_words >> i % 64 & 1) == 0) continue;
     context_.read_set.warn(
         Warning::Code::incomplete,
-        "The answer leaves out series that have only words in a field of numbers. The argument "
-        "'stored' of SQL, or ::string in InfluxQL, shows the words of",
-        fields_.column(i).name);
+        "The answer leaves out series that have only words in a field of numbers:",
+        fields_.column(i).name,
+        {"stored", "The argument 'stored' of SQL, or ::string in InfluxQL, shows the words."});
   }
 }
 

@@ -47,14 +47,15 @@ std::string sentence_of(storage::Gap::Reason reason, const ReadSet::Lack& lack) 
 }
 
 // Says how to read the rollups that remain.
-std::string advice_for(const ReadSet::Lack& lack) {
+ReadSet::Advice advice_for(const ReadSet::Lack& lack) {
   const std::string& stream = *lack.streams.rbegin();
   const bool plain = !stream.empty() && !std::isdigit(static_cast<unsigned char>(stream[0])) &&
                      std::ranges::all_of(stream, [](unsigned char each) {
                        return std::isalnum(each) != 0 || each == '_';
                      });
-  return " Hourly rollups remain. Ask for buckets, such as " + (plain ? stream : "STREAM") +
-         "('1h') in SQL, GROUP BY time(1h) in InfluxQL, or --every 1h in an export.";
+  return {"buckets",
+          "Ask for buckets, such as " + (plain ? stream : "STREAM") +
+              "('1h') in SQL, GROUP BY time(1h) in InfluxQL, or --every 1h in an export."};
 }
 
 std::string with_examples(const std::string& sentence, const std::set<std::string>& examples) {
@@ -89,9 +90,10 @@ bool ReadSet::has_room(std::string_view sentence) const {
   return known == findings_.end() || known->second.examples.size() <= kExamplesMax;
 }
 
-void ReadSet::warn(Warning::Code code, const std::string& sentence, std::string example) {
+void ReadSet::warn(Warning::Code code, const std::string& sentence, std::string example,
+                   const Advice& advice) {
   if (has_room(sentence))
-    findings_.try_emplace(sentence, Finding{code})
+    findings_.try_emplace(sentence, Finding{code, advice})
         .first->second.examples.insert(std::move(example));
 }
 
@@ -110,14 +112,23 @@ void ReadSet::add_unit(const std::string& field, const std::string& unit) {
 }
 
 Warnings ReadSet::warnings() const {
-  using Code = Warning::Code;
   Warnings all;
+  for (const Note& note : notes()) all.push_back({note.code, note.text()});
+  return all;
+}
+
+std::vector<ReadSet::Note> ReadSet::notes() const {
+  using Code = Warning::Code;
+  std::vector<Note> all;
   const auto add = [&all](Code code, std::string text) { all.push_back({code, std::move(text)}); };
-  if (!withheld.empty() && !withheld.exact())
-    add(withheld.lacking.empty() ? Code::approximate : Code::incomplete, withheld.note());
+  if (!withheld.empty() && !withheld.exact()) all.push_back(withheld.note());
   bool explained = false;
   for (const auto& [kind, lack] : gaps) {
-    add(Code::incomplete, sentence_of(kind.first, lack) + (kind.second ? advice_for(lack) : ""));
+    add(Code::incomplete, sentence_of(kind.first, lack));
+    if (kind.second) {
+      all.back().finding += " Hourly rollups remain.";
+      all.back().advice = advice_for(lack);
+    }
     explained = explained || storage::Gap{.reason = kind.first}.is_retention();
   }
   if (expired && !explained) {
@@ -135,7 +146,7 @@ Warnings ReadSet::warnings() const {
                          listed_examples(mixed) + ". Select the times or devices of one unit.");
   }
   for (const auto& [sentence, finding] : findings_)
-    add(finding.code, with_examples(sentence, finding.examples));
+    all.push_back({finding.code, with_examples(sentence, finding.examples), finding.advice});
   return all;
 }
 

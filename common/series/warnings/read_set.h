@@ -16,6 +16,20 @@ namespace dunlin::series {
 // The streams, devices and times that some scans have asked for. It may cover more than they did,
 // because it keeps one range of time, and a bounded number of names.
 struct ReadSet {
+  // What people can do about a warning. `text` names commands or syntax, so the console has words
+  // of its own for each `code` (docs/reference/http.md, "Warnings").
+  struct Advice {
+    std::string code, text;
+  };
+  // A warning whose advice is still apart.
+  struct Note {
+    Warning::Code code;
+    std::string finding;
+    Advice advice = {};
+
+    std::string text() const { return advice.text.empty() ? finding : finding + " " + advice.text; }
+  };
+
   class Names {
    public:
     // Adds the names that a scan selects. An empty list selects everything.
@@ -57,7 +71,7 @@ struct ReadSet {
 
     bool empty() const { return summarised.empty() && lacking.empty(); }
     bool exact() const { return lacking.empty() && cut_seconds == 0 && !means; }
-    std::string note() const;  // returns sentences for people; "" if empty()
+    Note note() const;  // its text is "" if empty()
   };
   Withheld withheld = {};
 
@@ -74,7 +88,8 @@ struct ReadSet {
   std::set<std::string> hourly = {};  // the first few streams that warn_of_hourly() has got
 
   // Adds a warning. The answer shows the sentence once, with its first few examples at its end.
-  void warn(Warning::Code code, const std::string& sentence, std::string example);
+  void warn(Warning::Code code, const std::string& sentence, std::string example,
+            const Advice& advice = {});
   void keep_warnings_of(const ReadSet& earlier) {
     findings_ = earlier.findings_;
     hourly = earlier.hourly;
@@ -86,6 +101,7 @@ struct ReadSet {
   void add_unit(const std::string& field, const std::string& unit);
   // Returns all warnings of the scans. Every route must pass them on.
   Warnings warnings() const;
+  std::vector<Note> notes() const;  // returns the same in parts
   // Returns the text of the one among them about `hourly`, or "".
   std::string hourly_warning() const;
 
@@ -106,6 +122,7 @@ struct ReadSet {
  private:
   struct Finding {
     Warning::Code code;
+    Advice advice;
     std::set<std::string> examples = {};
   };
   std::map<std::string, Finding, std::less<>> findings_;  // by sentence

@@ -248,19 +248,17 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
     if (stream == kAllInDoubt && last.max + double{kDayMicros} >= static_cast<double>(raw.time_min))
       context.read_set.warn(
           Warning::Code::doubled,
-          "After a restore or a power cut, readings may count twice or be missing; see `dunlin "
-          "status`:",
-          log.name);
+          "After a restore or a power cut, readings may count twice or be missing on", log.name,
+          {"status", "See `dunlin status`."});
     const Catalog::Shape* const shape = catalog.find(log.log.node, stream).second;
     if (shape == nullptr || !raw.wanted.includes(*shape) || first > raw.time_max ||
         last.max < static_cast<double>(raw.time_min))
       return;
     devices.insert(log.name);
-    context.read_set.warn(
-        Warning::Code::doubled,
-        "Some readings may count twice; see `dunlin status`. A restored device has sent them "
-        "again:",
-        shape->stream->name + " from " + log.name);
+    context.read_set.warn(Warning::Code::doubled,
+                          "Some readings may count twice. A restored device has sent them again:",
+                          shape->stream->name + " from " + log.name,
+                          {"status", "See `dunlin status`."});
   };
   ScanFilter marks;
   marks.wanted.stream = kRepeatMarks;
