@@ -13,7 +13,8 @@ dunlin_library(query CORE
     warnings_json.cc window_state.cc sql/case_check.cc sql/column_types.cc sql/constraints.cc
     sql/labels_table.cc sql/latest_table.cc sql/operands.cc sql/samples_table.cc sql/series_functions.cc
     sql/series_table.cc sql/statement.cc sql/table_function.cc sql/time_rewrite.cc
-    sql/device_check.cc sql/shown_words.cc sql/word_rewrite.cc sql/wraps.cc ${aggregates}
+    sql/default_zone.cc sql/device_check.cc sql/shown_words.cc sql/word_rewrite.cc sql/wraps.cc
+    ${aggregates}
   DEPS dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 

@@ -24,7 +24,6 @@
 #include <filesystem>
 #include <map>
 #include <mutex>
-#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "common/base/data_files.h"
@@ -35,6 +34,7 @@
 #include "common/query/computed.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/column_types.h"
+#include "common/query/sql/default_zone.h"
 #include "common/query/sql/device_check.h"
 #include "common/query/sql/labels_table.h"
 #include "common/query/sql/latest_table.h"
@@ -156,28 +156,15 @@ Result<void> check_only_readings(storage::Sandbox& db, const storage::Statement&
 // ---- compiling ----
 
 // Returns the last SQLite error, mapping failures caused by the user's SQL to `invalid_argument`.
-Error statement_error(sqlite3* db) {
+Error statement_error(sqlite3* db, std::string_view sql = {}) {
   Error error = storage::sqlite_error(db, "SQL");
   const int code = sqlite3_errcode(db);
   if (code == SQLITE_READONLY || code == SQLITE_TOOBIG || code == SQLITE_CONSTRAINT ||
       code == SQLITE_NOMEM) {
     error.code = Errc::invalid_argument;
   }
-
-  // SQLite gives all the following errors one code, so only its own words tell them apart.
-  constexpr std::string_view kNoTable = "no such table: ", kNoColumn = "no such column: ";
-  const std::string_view message = sqlite3_errmsg(db);
-  error.context = message;
-  for (const auto& [words, reason] :
-       {std::pair(kNoTable, kNoSuchTable), {kNoColumn, kNoSuchColumn}}) {
-    if (!message.starts_with(words)) continue;
-    error.reason = reason;
-    // The name comes from the user, and dump() would throw if it were not UTF-8.
-    const nlohmann::json payload{{"name", message.substr(words.size())}};
-    error.payload = payload.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-  }
-  if (message.ends_with("syntax error")) error.reason = kSyntaxError;
-  return error;
+  error.context = sqlite3_errmsg(db);
+  return storage::in_plain_words(db, std::move(error), sql);
 }
 
 // Compiles one statement of a user. Refuses it unless it only reads.
@@ -190,7 +177,7 @@ Result<storage::Statement> prepare_one(storage::Sandbox& db, const std::string& 
   if (!statement.ok()) {
     // Without an error of SQLite, the sandbox itself has refused the text.
     if (sqlite3_errcode(db.raw()) == SQLITE_OK) return statement.error();
-    return statement_error(db.raw());
+    return statement_error(db.raw(), sql);
   }
   if (sqlite3_stmt_readonly(statement->raw()) == 0)
     return {Errc::invalid_argument, "only statements that read are allowed"};
@@ -454,6 +441,7 @@ struct Reader::Impl {
   std::chrono::nanoseconds time_max{};
   bool timed_out = false;
   bool runs_saved_sql = false;
+  std::string zone;        // of the user, or ""
   bool executing = false;  // a user's statement runs, so its time counts
   std::stop_token stop;
   RowSink* sink = nullptr;   // set during stream_rows()
@@ -592,7 +580,8 @@ Result<Table> Reader::Impl::query_in_budget(const std::string& sql,
                                             const QueryLimits& limits, const TakeRows& take) {
   const RequestBudget::Scope scope;
   const storage::HeapWatch heap;
-  Result<Table> table = query(without_interval_keywords(sql), parameters, limits, take);
+  DUNLIN_ASSIGN(const std::string zoned, with_default_zone(sql, parameters, zone));
+  Result<Table> table = query(without_interval_keywords(zoned), parameters, limits, take);
   if (!table.ok()) DUNLIN_TRY(storage::HeapWatch::outcome());
   DUNLIN_TRY(RequestBudget::outcome());
   return table;
@@ -1021,7 +1010,8 @@ Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
   };
   DUNLIN_TRY(check_device_names(outline, operands, is_device, &context.read_set, runs_saved_sql));
   DUNLIN_ASSIGN(RewrittenSql rewritten,
-                rewrite_times(outline, operands, &context.read_set, runs_saved_sql));
+                rewrite_times(outline, operands, &context.read_set, runs_saved_sql,
+                              differs_from_utc(zone) ? zone : ""));
   prepared.types = result_types(outline, operands, prepared.columns);
   if (rewritten.has_times) access.beyond_tables = true;  // keeps the statement out of the cache
   if (rewritten.statement.empty() && rewritten.views.empty()) {
@@ -1402,6 +1392,10 @@ Result<void> Reader::show_originals(bool shown) {
 
 void Reader::run_saved_sql(bool saved) {
   impl_->runs_saved_sql = saved;
+}
+
+void Reader::use_zone(std::string zone) {
+  impl_->zone = std::move(zone);
 }
 
 void Reader::limit_series(std::size_t series_max) {

@@ -14,6 +14,7 @@
 
 #include "common/query/request.h"
 #include "common/query/row_sink.h"
+#include "common/storage/sandbox/plain_errors.h"
 #include "dunlin/result.h"
 #include "dunlin/sql.h"
 
@@ -26,10 +27,10 @@ struct ReadSet;
 
 namespace dunlin::query {
 
-// Reasons of `invalid_argument` for a query. The first two have a payload with the member `name`.
-inline constexpr const char* kNoSuchTable = "no_such_table";
-inline constexpr const char* kNoSuchColumn = "no_such_column";
-inline constexpr const char* kSyntaxError = "syntax_error";
+// Reasons of `invalid_argument` for a query.
+using storage::kNoSuchColumn;
+using storage::kNoSuchTable;
+using storage::kSyntaxError;
 
 using Table = SqlResult;
 
@@ -115,6 +116,10 @@ class Reader {
   // Makes later statements keep their meaning, as views do, where others are refused: see
   // rewrite_times() and check_device_names().
   void run_saved_sql(bool saved = true);
+
+  // Gives the buckets of later statements this zone unless they name one, and warns of their other
+  // days, which are those of UTC. "" ends that. See with_default_zone().
+  void use_zone(std::string zone);
 
   // Lets later questions by series ask these archives. Their time does not count against a query.
   void use_archives(std::vector<Archive> archives);

@@ -8,10 +8,10 @@ dunlin_library(storage CORE
     logs/segment_merger.cc logs/sources.cc logs/table_snapshots.cc
     repair/backup.cc repair/page_file.cc repair/remains.cc repair/repair.cc repair/salvage.cc
     repair/salvage_history.cc repair/scrub.cc repair/set_aside.cc
-    sandbox/heap_watch.cc sandbox/regexp.cc sandbox/sandbox.cc sandbox/slow_functions.cc
-    sandbox/sql_words.cc sandbox/views.cc
+    sandbox/heap_watch.cc sandbox/plain_errors.cc sandbox/regexp.cc sandbox/sandbox.cc
+    sandbox/slow_functions.cc sandbox/sql_words.cc sandbox/views.cc
   DEPS dunlin::codec SQLite3::SQLite3
-  PRIVATE_DEPS dunlin_re2)
+  PRIVATE_DEPS dunlin_re2 nlohmann_json::nlohmann_json)
 
 # Replaces the allocator of each program that links it.
 add_library(dunlin_metered_heap OBJECT sandbox/metered_heap.cc)

@@ -1,6 +1,7 @@
 dunlin_library(table CORE
   SOURCES
-    access.cc change.cc change_applier.cc change_list.cc definition.cc describe.cc expression.cc
+    access.cc change.cc change_applier.cc change_list.cc constraint_errors.cc definition.cc
+    describe.cc expression.cc
     guard.cc layout.cc local_change.cc merge.cc parse_definitions.cc recorder.cc repeats.cc schema.cc
     script.cc snapshot_writer.cc sql_text.cc store.cc store_schema.cc tables.cc value.cc write.cc
   DEPS dunlin::storage dunlin::codec dunlin::log

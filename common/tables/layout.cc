@@ -226,11 +226,6 @@ std::string orphans_query(const Table& table, const Schema& schema) {
   return all;
 }
 
-Error orphan_error() {
-  return {Errc::invalid_argument,
-          "FOREIGN KEY constraint failed: the write leaves a row without the parent that it names"};
-}
-
 Result<void> add_triggers(storage::Sandbox& db, const Schema& schema) {
   for (const auto& table : schema.tables()) {
     const std::string id = hex_id(table->id), name = in_quotes(table->name);

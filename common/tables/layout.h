@@ -15,8 +15,6 @@ Result<void> lay_out(storage::Sandbox& db, const TableList& former, const Schema
 std::string orphans_query(const Table& table, const Schema& schema);
 // Returns that query for one valid foreign key. The caller may append conditions with AND.
 std::string orphans_query(const Table& table, const Table::ForeignKey& key, const Schema& schema);
-// Returns the error for a local write that would make an orphan.
-Error orphan_error();
 
 // Makes writes of other programs fail, because no log would have their rows, and refuses NULL as an
 // id. A new connection needs this call, and lay_out() repeats it.

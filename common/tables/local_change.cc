@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <numeric>
 
+#include "common/base/text/text.h"
 #include "common/base/text/utf8.h"
 #include "common/core/log/limits.h"
+#include "common/tables/constraint_errors.h"
 #include "common/tables/fleet_schema.h"
 #include "common/tables/layout.h"
 #include "common/tables/repeats.h"
@@ -15,6 +17,13 @@ namespace {
 
 Error refused(Errc code, const Table& table, const std::vector<Value>& key, std::string_view why) {
   return {code, table.name + " [" + key_text(key) + "]: " + std::string(why)};
+}
+
+// A new row may have a generated id, which its writer has never seen.
+std::string name_of_row(const Table& table, const std::vector<Value>& key, bool is_new) {
+  if (is_new && key.size() == 1 && key[0].kind == Value::Kind::integer)
+    return "a new row of " + table.name;
+  return "the row [" + key_text(key) + "] of " + table.name;
 }
 
 constexpr const char* kLastStamp =
@@ -210,29 +219,27 @@ Result<void> LocalChange::check_unique(const Row& row) {
     if (!row.sets_any(row.table->unique[i].columns)) continue;
     DUNLIN_ASSIGN(const auto twins, store_.twins(*row.table, i, row.key));
     if (twins.empty()) continue;
-    return refused(Errc::exists, *row.table, row.key,
-                   "the row [" + key_text(twins.front()) +
-                       "] has this value already, and it must be"
-                       " UNIQUE");
+    return Error{Errc::exists,
+                 name_of_row(*row.table, twins.front(), false) + " has this " +
+                     joined(row.table->unique[i].columns, " and ") + " already",
+                 kDuplicateValue};
   }
   return {};
 }
 
 Result<void> LocalChange::check_constraints(const Row& row) {
   const Table& table = *row.table;
+  const auto name = [&] { return name_of_row(table, row.key, row.action == SQLITE_INSERT); };
   for (std::size_t i = 0; i < table.shown; ++i) {
     if (table.sql_columns[i].not_null && row.after[i].is_null() &&
         (row.action == SQLITE_INSERT || row.changes(i)))
-      return refused(Errc::invalid_argument, table, row.key,
-                     "NOT NULL constraint failed: " + table.sql_columns[i].name);
+      return missing_value(name(), table.sql_columns[i].name);
   }
   for (Expression check : table.checks) {
     const std::string text = std::exchange(check.text, "(" + check.text + ") IS NOT FALSE");
     DUNLIN_ASSIGN(const Value holds, store_.evaluator().evaluate(check, row.key, row.after));
     check.text = text;
-    if (holds.number == 0)
-      return refused(Errc::invalid_argument, table, row.key,
-                     "CHECK constraint failed: " + table.text_of(check));
+    if (holds.number == 0) return breaks_check(name(), table.text_of(check));
   }
   return {};
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/text/text.h"
+#include "common/storage/sandbox/plain_errors.h"
 #include "common/storage/sandbox/sandbox.h"
 #include "common/tables/operator_mark.h"
 
@@ -179,7 +180,7 @@ class TableReader {
   Result<Definitions> create(std::string sql, const Words& words) {
     TableDefinition table{.name = name_};
     DUNLIN_TRY(take_suffix(sql, words, table));
-    DUNLIN_TRY(db_.run(sql));
+    DUNLIN_TRY(run_written(sql));
     DUNLIN_TRY(read_columns());
     for (const Column& column : columns_) {
       if (column.key) table.key.push_back({column.definition.name, column.definition.type});
@@ -207,7 +208,7 @@ class TableReader {
     std::vector<std::string> names;
     for (const auto& [name, id] : ids_) names.push_back(name);
     DUNLIN_TRY(db_.run("CREATE TABLE \"" + name_ + "\"(" + quoted_list(names) + ")"));
-    DUNLIN_TRY(db_.run(sql));
+    DUNLIN_TRY(run_written(sql));
     DUNLIN_TRY(read_columns());
     columns_.erase(columns_.begin(), columns_.begin() + std::ssize(names));
     DUNLIN_TRY(take_columns(true));
@@ -222,6 +223,11 @@ class TableReader {
     bool key = false, not_null = false;
     std::string default_sql = {}, collation = {};
   };
+
+  Result<void> run_written(const std::string& sql) {
+    const Result<void> done = db_.run(sql);
+    return done.ok() ? done : storage::in_plain_words(db_.raw(), done.error(), sql);
+  }
 
   Result<void> read_columns() {
     DUNLIN_ASSIGN(Statement select,
@@ -519,7 +525,8 @@ Result<Definitions> parse_drop(const Words& words, const Schema& schema) {
       if (is(words, 1, "index") && index.name == name) drop(table->id, index.id);
     }
   }
-  if (out.empty() && !if_exists) return cannot_merge("no such " + words[1].text + ": " + name);
+  if (out.empty() && !if_exists)
+    return cannot_merge("there is no " + words[1].text + " called " + name);
   return out;
 }
 
@@ -560,10 +567,10 @@ Result<Definitions> parse_alter(const std::string& sql, const Words& words, cons
     return TableReader(schema, std::move(db), words[2].text).extend(sql, words[at].text);
   }
   const Table* const table = schema.find_name(words[2].text);
-  if (table == nullptr) return cannot_merge("no such table: " + words[2].text);
+  if (table == nullptr) return storage::no_such_table(words[2].text);
   const NamedIds columns = table->named_ids();
   const auto column = std::ranges::find(columns, words[at].text, &NamedIds::value_type::first);
-  if (!whole && column == columns.end()) return cannot_merge("no such column: " + words[at].text);
+  if (!whole && column == columns.end()) return storage::no_such_column(words[at].text);
   const DefinitionId id = whole ? table->id : column->second;
   const std::string& name = words.back().text;
   if (whole) DUNLIN_TRY(check_free(schema, name));

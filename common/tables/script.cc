@@ -6,6 +6,7 @@
 #include "common/core/log/limits.h"
 #include "common/storage/sandbox/heap_watch.h"
 #include "common/tables/change_applier.h"
+#include "common/tables/constraint_errors.h"
 #include "common/tables/layout.h"
 #include "common/tables/operator_mark.h"
 #include "common/tables/parse_definitions.h"
@@ -344,7 +345,7 @@ class Tables::Script {
     DUNLIN_ASSIGN(const bool broken,
                   tables_.has_row({rows_of(table) + " AND (" + text + ") IS FALSE"}));
     if (!broken) return {};
-    return {Errc::invalid_argument, table.name + ": CHECK constraint failed: " + text};
+    return breaks_check("each row of " + table.name, text);
   }
 
   Result<void> check_filled(const Table& table, const std::string& column) {

@@ -65,7 +65,7 @@ Result<void> Store::fill(const Table& table, const std::vector<Value>& key, RowS
       Result<Value> value = column.definition.fallback;
       if (compute) value = evaluator_.evaluate(fill, key, values);
       if (value.ok() && value->is_null() && column.definition.required)
-        value = Error{Errc::invalid_argument, "NOT NULL constraint failed"};
+        value = Error{Errc::invalid_argument, "it needs a value"};
       if (!value.ok() && value.error().code != Errc::invalid_argument)
         return {value.error().code, table.name + ": " + value.error().context};
       if (!value.ok())

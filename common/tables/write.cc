@@ -3,6 +3,8 @@
 #include "common/base/text/text.h"
 #include "common/base/text/utf8.h"
 #include "common/storage/sandbox/heap_watch.h"
+#include "common/storage/sandbox/plain_errors.h"
+#include "common/tables/constraint_errors.h"
 #include "common/tables/layout.h"
 #include "common/tables/local_change.h"
 #include "common/tables/tables.h"
@@ -19,13 +21,9 @@ constexpr std::size_t kReturnedBytesMax = 96 << 10;
 // Translates an SQLite constraint violation into `exists` or `invalid_argument`, and names the
 // limit that a large value has met.
 Error as_error_of_write(sqlite3* db, const Error& error) {
-  const int code = sqlite3_extended_errcode(db);
   if (error.code == Errc::too_large && error.reason == storage::kValueTooLarge)
     return {Errc::too_large, "a value takes more than 1 MiB, and a write has at most 47 KiB"};
-  if ((code & 0xff) != SQLITE_CONSTRAINT) return error;
-  if (code == SQLITE_CONSTRAINT_PRIMARYKEY || code == SQLITE_CONSTRAINT_UNIQUE)
-    return {Errc::exists, sqlite3_errmsg(db), kDuplicateKey};
-  return {Errc::invalid_argument, sqlite3_errmsg(db)};
+  return constraint_error(db, error);
 }
 
 std::string_view without_blanks(std::string_view sql) {
@@ -454,8 +452,9 @@ Result<void> Tables::run(Prepared& prepared) {
   SqlResult result;
   std::size_t bytes = 0;
   while (bytes <= kReturnedBytesMax) {
-    DUNLIN_ASSIGN(const bool more, prepared.statement.step());
-    if (!more) break;
+    const Result<bool> more = prepared.statement.step();
+    if (!more.ok()) return storage::in_plain_words(sqlite3_db_handle(raw), more.error());
+    if (!*more) break;
     SqlValues& row = result.rows.emplace_back();
     for (int i = 0; i < sqlite3_column_count(raw); ++i) {
       Value value = read_value(sqlite3_column_value(raw, i));

@@ -193,6 +193,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     return stream(request, QueryPool::Kind::other,
                   [read = *sql, saved](query::Reader& reader, ResultStream& out) {
                     reader.run_saved_sql(saved);
+                    reader.use_zone(read.zone);
                     return reader.stream_rows(read.sql, read.values, out.rows());
                   });
   }
@@ -211,6 +212,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
                           return result.finish(shown);
                         result.set_completeness(begin_assessment(reader, always));
                         reader.run_saved_sql(saved);
+                        reader.use_zone(read.zone);
                         const Result<query::Table> table =
                             reader.query(read.sql, read.values, {.rows_max = rows_max});
                         if (!table.ok()) return result.finish(table.error());

@@ -284,6 +284,7 @@ void QueryPool::run(Worker& worker) {
   worker.reader->stop_at(stop.get_token());
   (void)worker.reader->show_originals(false);
   worker.reader->run_saved_sql(false);
+  worker.reader->use_zone("");
   try {
     const RequestBudget::Scope scope(worker.job->budget);
     worker.job->work(*worker.reader, out, stop.get_token());

@@ -323,6 +323,7 @@ Result<Spreadsheet> export_query(Reader& reader, const json& request) try {
     return request.contains(key) ? std::optional(request[key].get<UtcMicros>()) : std::nullopt;
   };
   reader.read_set() = {};
+  reader.use_zone(request.value("timezone", ""));
   DUNLIN_ASSIGN(const Table table, reader.query(with_time_range(request["sql"].get<std::string>(),
                                                                 time("from"), time("to")),
                                                 {}, kSheetLimits));

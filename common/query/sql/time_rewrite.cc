@@ -4,7 +4,9 @@
 #include <deque>
 
 #include "common/base/text/text.h"
+#include "common/query/request.h"
 #include "common/query/sql/column_types.h"
+#include "common/query/sql/default_zone.h"
 #include "common/series/datum.h"
 #include "common/series/time_functions.h"
 
@@ -30,6 +32,7 @@ class TimeRewrite {
       visit_factor(at);
       if (sql_.is(at, "case")) DUNLIN_TRY(visit_case(at));
       DUNLIN_TRY(visit_join(at));
+      visit_buckets(at);
       DUNLIN_TRY(visit_first_time(at));
       DUNLIN_TRY(visit_recursion(at));
       if (continues[at] || operands_.end(at) == at) continue;
@@ -48,7 +51,29 @@ class TimeRewrite {
     return out;
   }
 
+  // Shows how to spell in a zone what run() has left in UTC.
+  void warn_of_utc(const std::string& zone) const {
+    for (const auto& [first, found] : in_utc_) {
+      if (zoned_.contains(first)) continue;
+      const std::size_t begin = sql_.words[first].begin, place = sql_.words[found.zone_at - 1].end;
+      std::string local = sql_.sql.substr(begin, place - begin) + zone_argument(zone) +
+                          sql_.sql.substr(place, sql_.words[found.last - 1].end - place);
+      if (found.zone_at == found.last) local = "time_of(" + local + ")";
+      if (sql_.is(first, "current_date")) local = "date('now'" + zone_argument(zone) + ")";
+      for (std::size_t view = 0; view < sql_.statement; view = sql_.after[view] + 1) {
+        if (view < first && first < sql_.after[view])
+          local += " in the view " + sql_.words[view + 1].text;
+      }
+      read_set_->warn(Warning::Code::approximate,
+                      "This query has days or times in UTC. For your own, write", local);
+    }
+  }
+
  private:
+  // A call that takes a zone before the word `zone_at`, or else a text, which needs time_of().
+  struct InUtc {
+    std::size_t zone_at, last;
+  };
   using Holds = Operand::Holds;
   // An operand with its words, without `last`.
   struct Side : Operand {
@@ -107,6 +132,39 @@ class TimeRewrite {
     return of.holds >= Holds::date && !(of.text() && number_in_text(*of.text()));
   }
 
+  // Returns whether a text names a day or a time of day, and leaves the zone open.
+  static bool is_wall_clock(const Operand& of) {
+    const std::string* const text = of.text();
+    if (text == nullptr) return of.holds == Holds::date && of.zone().empty();
+    const bool has_offset =
+        text->find_first_of("Zz+") != text->npos || text->find('-', 10) != text->npos;
+    return is_date(of) && !has_offset && lower(*text) != "now";
+  }
+  void note_utc_call(std::size_t at) {
+    const std::size_t last = sql_.after[at + 1];
+    in_utc_[at] = {last - 1, last};
+  }
+  // Returns whether buckets of this width begin at other times in most zones.
+  static bool exceeds_hour(const Operand& width) {
+    if (width.text() == nullptr) return true;
+    const std::string text = lower(*width.text());
+    if (const Result<std::int64_t> length = parse_length(text); length.ok())
+      return *length > kHourMicros;
+    return text != "hour" && text != "1 hour" && !text.contains("second") && !text.contains("min");
+  }
+
+  // The buckets of a view do not take the zone of a request.
+  void visit_buckets(std::size_t at) {
+    const std::optional<std::size_t> bucket =
+        at < sql_.statement ? bucket_argument(sql_, at) : std::nullopt;
+    const std::string* const length = bucket ? &sql_.words[*bucket].text : nullptr;
+    SeriesRequest request;
+    if (length == nullptr || !request.set_buckets(*length).ok() || request.bucket <= kHourMicros)
+      return;
+    const std::vector<Operand> times = operands_.joined(at, "time");
+    if (!times.empty() && times.back().zone().empty()) note_utc_call(at);
+  }
+
   // Makes a time of an operand that meets `time`.
   Result<void> convert(const Side& other, const Operand& time) {
     converted_.insert(other.first);
@@ -126,6 +184,9 @@ class TimeRewrite {
       replace(other, "now()");
       return {};
     }
+    if (zone.empty() && !other.in_query && is_wall_clock(other) &&
+        (other.text() || !has_column(other)))
+      in_utc_.insert({other.first, {other.last, other.last}});
     // Corrections store the result, so a literal time keeps the documented time_of().
     const std::string open =
         other.text() && !number_in_text(*other.text()) ? "time_of(" : "as_time(";
@@ -581,6 +642,11 @@ class TimeRewrite {
     if (call.names_zone && call.converts)
       return refusal("a date function takes a zone, or 'localtime' or 'utc', but not both");
     const Side time = item(call.arguments[0]);
+    // The present with its time of day is the same instant in all zones.
+    const bool is_today = time.text() && lower(*time.text()) == "now" &&
+                          operands_.between(at, sql_.after[at + 1]).type.zone == kAnyZone;
+    if ((time.is_time() || is_today) && call.zone.empty() && !call.counts && !call.converts)
+      in_utc_[at] = {time.last, sql_.after[at + 1]};
     if (!time.is_time() && !call.names_zone) return {};
     if (time.holds != Holds::time) DUNLIN_TRY(convert(time, time));
     if (call.arguments.size() > 1) {
@@ -624,11 +690,18 @@ class TimeRewrite {
           at, "time is a number of microseconds, so write date(time) or strftime('%Y-%m', time)");
     if (sql_.is(at, "value_at") && list.size() > 2)
       return convert(item(list[2]), Operand::time_in(""));
+    if (sql_.is(at, "time_of") && list.size() == 1 && item(list[0]).text() &&
+        is_wall_clock(item(list[0])))
+      note_utc_call(at);
     // These functions take the zone of their time, unless they name one.
     const bool buckets = sql_.is_any(at, {"time_bucket", "date_trunc"}) && list.size() > 1;
     if (!buckets && !(sql_.is(at, "time_text") && list.size() == 1)) return {};
     const Side time = item(list[buckets ? 1 : 0]);
-    if (!time.is_time() || time.type.zone.empty() || !operands_.zone_in(list, 2).empty()) return {};
+    if (!time.is_time() || !operands_.zone_in(list, 2).empty()) return {};
+    if (time.type.zone.empty()) {
+      if (buckets && exceeds_hour(item(list[0]))) note_utc_call(at);
+      return {};
+    }
     if (time.type.zone != kVaryingZone)
       wraps_.push_back({at + 2, sql_.after[at + 1] - 1, "", zone_argument(time.type.zone)});
     if (time.type.zone == kVaryingZone && buckets)
@@ -643,6 +716,7 @@ class TimeRewrite {
   std::set<std::size_t> converted_;  // the first words of the operands that have become times
   std::set<std::size_t> zoned_;      // the calls to which give_zone() has given one
   std::deque<Wrap> wraps_;
+  std::map<std::size_t, InUtc> in_utc_;           // by their first words
   std::map<std::size_t, std::string> met_zones_;  // by the first word of a compared operand
   bool has_times_ = false;
 };
@@ -650,8 +724,11 @@ class TimeRewrite {
 }  // namespace
 
 Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands, ReadSet* read_set,
-                                   bool is_saved) {
-  return TimeRewrite(outline, operands, read_set, is_saved).run();
+                                   bool is_saved, const std::string& user_zone) {
+  TimeRewrite rewrite(outline, operands, read_set, is_saved);
+  Result<RewrittenSql> rewritten = rewrite.run();
+  if (rewritten.ok() && read_set != nullptr && !user_zone.empty()) rewrite.warn_of_utc(user_zone);
+  return rewritten;
 }
 
 std::string advice_on_spelling(const SqlOutline& outline) {

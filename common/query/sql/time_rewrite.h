@@ -21,8 +21,11 @@ namespace dunlin::query {
 //
 // It also refuses the casts, sums and comparisons of times and dates that docs/reference/sql.md
 // does not list. In a view, or if the statement `is_saved`, these get the warning kDoubtfulSql.
+//
+// With the `user_zone`, it warns of the days and times that count in UTC, and shows their local
+// form.
 Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands, ReadSet* read_set,
-                                   bool is_saved = false);
+                                   bool is_saved = false, const std::string& user_zone = "");
 inline constexpr char kDoubtfulSql[] = "Saved SQL may give wrong rows, because";
 
 // Returns our spelling for a part of PostgreSQL that a statement uses and SQLite lacks, or "".

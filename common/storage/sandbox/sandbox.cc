@@ -5,6 +5,7 @@
 #include "common/base/request_budget.h"
 #include "common/base/text/text.h"
 #include "common/storage/sandbox/heap_watch.h"
+#include "common/storage/sandbox/plain_errors.h"
 #include "common/storage/sandbox/slow_functions.h"
 
 namespace dunlin::storage {
@@ -190,16 +191,18 @@ Result<Statement> Sandbox::compile(std::string_view sql) {
   constexpr std::ptrdiff_t kCompileBytesMax = 64 << 20;
   RequestBudget::Scope scope;
   scope.limit_sql(kCompileBytesMax);
-  DUNLIN_ASSIGN(Statement statement, prepare(sql));
-  if (!statement.prepared()) return {Errc::invalid_argument, "the SQL has no statement"};
-  DUNLIN_TRY(check_program_size(statement.raw()));
+  Result<Statement> statement = prepare(sql);
+  if (!statement.ok()) return in_plain_words(raw(), statement.error(), sql);
+  if (!statement->prepared()) return {Errc::invalid_argument, "the SQL has no statement"};
+  DUNLIN_TRY(check_program_size(statement->raw()));
   return statement;
 }
 
 Error Sandbox::blame(const Error& error) const {
   const int code = sqlite3_errcode(raw());
   if (code == SQLITE_OK) return error;
-  return {code == SQLITE_NOMEM ? Errc::io : Errc::invalid_argument, sqlite3_errmsg(raw())};
+  return in_plain_words(
+      raw(), {code == SQLITE_NOMEM ? Errc::io : Errc::invalid_argument, sqlite3_errmsg(raw())});
 }
 
 Result<void> check_expression(const std::string& text) {

@@ -6,6 +6,7 @@
 #include "common/base/text/text.h"
 #include "common/base/time/time_parser.h"
 #include "common/query/output/format_table.h"
+#include "common/query/sql/default_zone.h"
 #include "common/query/sql/statement.h"
 #include "common/tables/service/event_thread.h"
 #include "common/tables/service/sql_json.h"
@@ -65,6 +66,10 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
       DUNLIN_ASSIGN((name == "to" ? to : from), time_in(value));
     } else if (name == "params") {
       DUNLIN_ASSIGN(out.values, values_in(value));
+    } else if (name == "timezone") {
+      if (!value.is_string())
+        return {Errc::invalid_argument, "timezone is a text such as Europe/Berlin"};
+      out.zone = value.get<std::string>();
     } else if (name == "dry_run" && value.is_boolean()) {
       out.dry_run = out.dry_run || value.get<bool>();
     } else if (name == "wait_gateways" && value.is_number_unsigned()) {
@@ -73,14 +78,17 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
       out.current = value != false;
     } else if (name != "sql" && out.writes) {
       // A mistyped "dry_run" must not become a real write.
-      return {
-          Errc::invalid_argument,
-          "a write has the keys sql, params, dry_run (true or false) and wait_gateways (a number)"};
+      return {Errc::invalid_argument,
+              "a write has the keys sql, params, timezone, dry_run (true or false) and "
+              "wait_gateways (a number)"};
     }
   }
   // Without a range, `params` may give values to parameters of these names.
   if (!out.writes && (from || to || out.values.empty()))
     out.sql = query::with_time_range(out.sql, from, to);
+  if (out.writes) {
+    DUNLIN_ASSIGN(out.sql, query::with_default_zone(out.sql, out.values, out.zone));
+  }
   return out;
 }
 

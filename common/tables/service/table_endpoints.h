@@ -24,6 +24,7 @@ struct SqlRequest {
   std::size_t wait_gateways = 0;
   std::string reason = {};  // of a correction of readings
   bool confirm = false;     // a rename may change alerts
+  std::string zone = {};    // of the user; the `sql` of a write has it already
 };
 Result<SqlRequest> read_sql_request(const http::Request& request);
 // Runs a write for a user, whose right to write the caller has checked.

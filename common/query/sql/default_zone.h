@@ -1,0 +1,27 @@
+#pragma once
+
+#include <span>
+#include <string>
+
+#include "common/query/sql/statement.h"
+#include "dunlin/result.h"
+#include "dunlin/sql.h"
+
+// A request may name the zone of its user. We write that zone into the SQL, so a view that the
+// request creates keeps it, and the views that the request reads keep theirs.
+
+namespace dunlin::query {
+
+// Returns the first word of the argument with which the table at a word may name its buckets.
+std::optional<std::size_t> bucket_argument(const SqlOutline& outline, std::size_t table);
+
+// Gives a zone to each table of buckets that names none, as in air('1d') or series(). A table with
+// a computed argument stays as it is, because that argument may be a zone. Returns
+// `invalid_argument` if a table needs the zone and this system does not know it. `zone` may be "".
+Result<std::string> with_default_zone(std::string sql, std::span<const SqlValue> parameters,
+                                      const std::string& zone);
+
+// Returns whether the clocks of a zone may show another time than UTC. False for "".
+bool differs_from_utc(const std::string& zone);
+
+}  // namespace dunlin::query

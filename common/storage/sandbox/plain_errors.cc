@@ -1,0 +1,127 @@
+#include "common/storage/sandbox/plain_errors.h"
+
+#include <sqlite3.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <optional>
+
+#include "common/base/text/text.h"
+#include "common/storage/sandbox/sql_words.h"
+
+namespace dunlin::storage {
+
+namespace {
+
+// SQLite gives one code to all mistakes in SQL, so only its own words tell them apart. Returns the
+// part of its message for which the `*` of a pattern stands.
+std::optional<std::string_view> named_in(std::string_view message, std::string_view pattern) {
+  const std::string_view head = pattern.substr(0, pattern.find('*'));
+  const std::string_view tail = pattern.substr(std::min(pattern.size(), head.size() + 1));
+  if (!message.starts_with(head) || !message.substr(head.size()).ends_with(tail))
+    return std::nullopt;
+  return message.substr(head.size(), message.size() - head.size() - tail.size());
+}
+
+struct Rewording {
+  std::string_view pattern, plain;
+  const char* reason = "";
+};
+
+constexpr Rewording kRewordings[] = {
+    {"incomplete input", "the SQL ends too early; a word or a parenthesis is missing",
+     kSyntaxError},
+    {"unrecognized token: \"'*\"", "the text that begins with '* lacks its closing quote",
+     kSyntaxError},
+    {"unrecognized token: *", "the SQL has a mistake at *", kSyntaxError},
+    {"no such function: *", "there is no function called *"},
+    {"wrong number of arguments to function *", "* takes another number of arguments"},
+    {"ambiguous column name: *", "several tables have a column *; put its table before it"},
+    {"duplicate column name: *", "two columns are called *"},
+    {"misuse of aggregate: *", "* combines rows, so it belongs after SELECT or HAVING"},
+    {"misuse of aggregate function *", "* combines rows, so it belongs after SELECT or HAVING"},
+    {"'*' is not a function", "* is no stream, so it takes no arguments"},
+    {"parameters are not allowed in views",
+     "a view cannot have parameters such as :from and :to; give them to the query that reads it"},
+    {"not authorized to use function: *", "the function * is not allowed here"},
+    {"datatype mismatch", "a value must be a whole number, and is not"},
+};
+
+Error missing_name(const std::string& what, const char* reason, std::string_view name) {
+  std::string_view shown = name;
+  // SQLite adds the schema to a name in a view.
+  for (const std::string_view schema : {"main.", "temp."}) {
+    if (shown.starts_with(schema)) shown.remove_prefix(schema.size());
+  }
+  Error error{Errc::invalid_argument, "there is no " + what + " called " + std::string(shown),
+              reason};
+  // The name comes from the user, and dump() would throw if it were not UTF-8.
+  const nlohmann::json payload{{"name", name}};
+  error.payload = payload.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  return error;
+}
+
+// Returns whether a name may follow a word.
+bool precedes_name(const Word& word) {
+  constexpr std::string_view kWords[] = {"table", "view",   "index", "column", "add", "exists",
+                                         "from",  "join",   "into",  "update", "set", "as",
+                                         "by",    "select", "where", "(",      ",",   "."};
+  return !word.quoted && std::ranges::count(kWords, word.text) > 0;
+}
+
+// `before` is the SQL up to the token at which SQLite has stopped. The mistake is often just before
+// that token, as in `SELECT t FORM air`.
+Error mistake_at(std::string_view token, std::string_view before) {
+  constexpr std::size_t kWordsShown = 3, kBytesShownMax = 60;
+  Error error{Errc::invalid_argument, "the SQL has a mistake at \"" + std::string(token) + '"',
+              kSyntaxError};
+  const std::vector<Word> words = words_of(before);
+  if (words.empty()) return error;
+  std::size_t first = words.size() - std::min(words.size(), kWordsShown);
+  const auto from = [&](std::size_t at) {
+    return before.substr(words[at].begin, words.back().end - words[at].begin);
+  };
+  while (first < words.size() &&
+         (from(first).contains('\n') || from(first).size() > kBytesShownMax))
+    ++first;
+  if (first < words.size()) error.context += ", after \"" + std::string(from(first)) + '"';
+  const std::string word = lower(token);
+  const bool is_keyword = sqlite3_keyword_check(word.data(), static_cast<int>(word.size())) != 0;
+  if (is_keyword && precedes_name(words.back()) && word != "from" && word != "where")
+    error.context += "; SQL reserves this word, so as a name it needs double quotes";
+  return error;
+}
+
+}  // namespace
+
+Error no_such_table(std::string_view name) {
+  return missing_name("table", kNoSuchTable, name);
+}
+
+Error no_such_column(std::string_view name) {
+  return missing_name("column", kNoSuchColumn, name);
+}
+
+Error in_plain_words(sqlite3* db, Error error, std::string_view sql) {
+  const int code = sqlite3_errcode(db) & 0xff;
+  if (code != SQLITE_ERROR && code != SQLITE_MISMATCH && code != SQLITE_AUTH) return error;
+  const std::string_view said = sqlite3_errmsg(db);
+  if (const auto name = named_in(said, "no such table: *")) return no_such_table(*name);
+  if (const auto name = named_in(said, "no such column: *")) return no_such_column(*name);
+  if (const auto token = named_in(said, "near \"*\": syntax error")) {
+    const auto offset = static_cast<std::size_t>(sqlite3_error_offset(db));
+    return mistake_at(*token, offset <= sql.size() ? sql.substr(0, offset) : "");
+  }
+  for (const Rewording& each : kRewordings) {
+    const auto name = named_in(said, each.pattern);
+    if (!name) continue;
+    std::string plain(each.plain);
+    if (const std::size_t place = plain.find('*'); place != plain.npos)
+      plain.replace(place, 1, name->substr(0, name->find('\n')));
+    return {Errc::invalid_argument, std::move(plain), each.reason};
+  }
+  // The remaining messages are sentences, and many are those of our own functions.
+  return {Errc::invalid_argument, std::string(said)};
+}
+
+}  // namespace dunlin::storage
