@@ -324,6 +324,7 @@ paths:
                 params: {type: array, items: {}}
                 from: {description: "The value of :from.", oneOf: [{type: integer}, {type: string}]}
                 to: {description: "The value of :to.", oneOf: [{type: integer}, {type: string}]}
+                timezone: {description: The zone of the buckets that name none., type: string}
                 each: {description: The parameters for each run of a step., type: array, items: {type: array, items: {}}}
                 dry_run: {type: boolean}
                 wait_gateways: {type: integer}

@@ -87,7 +87,7 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await shows(page, '.rule-preview strong', ['It would raise 2 alerts now.']);
   await choose(page, 'Watch', 'An SQL query');
   await control(page, 'SQL').fill('-- too much water\nevery 1s SELECT meter, 7 AS litres FROM limits');
-  await shows(page, '.rule-preview .error', /no such table: limits/i);
+  await shows(page, '.rule-preview .error', /no table called limits/i);
   await gateway.sql("CREATE TABLE limits(meter TEXT PRIMARY KEY); INSERT INTO limits VALUES ('shed')");
   await confirm(page, 'Save rule');
   await shows(page, '.alert-group code', ['too much water']);
@@ -97,7 +97,7 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await confirm(page, 'Cancel');
 
   await gateway.sql('DROP TABLE limits');
-  await shows(page, '.alert-problem', /no such table: limits/);
+  await shows(page, '.alert-problem', /no table called limits/);
   await look(page, 'broken-rule');
 }, { alone: true });
 
@@ -293,7 +293,7 @@ scenario('a pinned query follows the range of its dashboard', async (fleet, brow
   assert.match(page.url(), /&end=\d+/);
 
   gateway.dunlin('stream', 'rename', 'grid', 'mains', '--yes');
-  await shows(page, '.pinned .error', /no such table: grid/);
+  await shows(page, '.pinned .error', /no table called grid/);
   assert.equal(await page.locator('.plot').count(), 0);
 }, { alone: true });
 

@@ -25,7 +25,7 @@ scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fl
   assert.deepEqual((await downloadedCsv(page)).slice(1), [`9007199254740993,'=1+1`]);
   await editor.fill('SELECT depth FROM stream_water');
   await click(page, 'Run');
-  await shows(page, '.error', ['no such column: depth']);
+  await shows(page, '.error', ['There is no column called depth.']);
   assert.deepEqual(await gateway.sql('SELECT * FROM kv'), []);
 
   await editor.fill('DELETE FROM water WHERE level > 2');
@@ -72,7 +72,7 @@ scenario('Tables edits rows and shows the changes of others', async (fleet, brow
   await page.getByLabel('item').fill("o'ring");
   await page.getByLabel('amount').fill('many');
   await click(page, 'Save');
-  await shows(page, 'dialog .error', /INTEGER column stock.amount/);
+  await shows(page, 'dialog .error', /“many” is not a number/);
   await page.getByLabel('amount').fill('3');
   await click(page, 'Save');
 

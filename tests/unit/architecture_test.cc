@@ -274,7 +274,8 @@ const std::vector<std::pair<std::string, std::string>> kReadsOtherTexts = {
     {"card/card.cc", "Error while parsing"},
     {"card/card.cc", "redefine"},
     {"image/packages.cc", " link to "},  // tar
-    {"query/query.cc", "message."},      // SQLite
+    {"plain_errors.cc", "message."},     // SQLite
+    {"constraint_errors.cc", "said.find"},
     {"tables/write.cc", "no such table"},
     {"file_version.cc", "SQLite format 3"},
     {"page_file.cc", "SQLite format 3"},

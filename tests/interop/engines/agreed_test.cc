@@ -63,7 +63,7 @@ TEST_F(Agreed, ASerialNumberExistsOnceAndStockStaysAboveZero) {
   DUNLIN_AGREED_FLEET(1, kAgreedSchema);
   EXPECT_EQ(race(10, [](int i) { return next_serial("pump-" + std::to_string(i)); }), 40);
   EXPECT_EQ(race(1, [](int) { return next_serial("twin"); }), 1);
-  EXPECT_THAT(changed(*south_, next_serial("twin")), HasSubstr("UNIQUE"));
+  EXPECT_THAT(changed(*south_, next_serial("twin")), HasSubstr("already"));
   ASSERT_EQ(changed(*north_, "INSERT INTO spares(item, n) VALUES('fuse', 25)"), "1");
   EXPECT_EQ(race(10, [](int) { return "UPDATE spares SET n = n - 1 WHERE item = 'fuse'"; }), 25);
   EXPECT_THAT(changed(*south_, "UPDATE spares SET n = n - 1"), HasSubstr("CHECK(n >= 0)"));
@@ -125,7 +125,8 @@ TEST_F(Agreed, AGatewayThatIsBehindDecidesByThePresentRows) {
                     "ALTER TABLE spares ADD COLUMN bin TEXT DEFAULT 'a';"
                     "CREATE UNIQUE INDEX one_in_a_bin ON spares(bin)"),
             "0");
-  EXPECT_THAT(changed(*south_, "INSERT INTO spares(item) VALUES('nut')"), HasSubstr("UNIQUE"));
+  EXPECT_THAT(changed(*south_, "INSERT INTO spares(item) VALUES('nut')"),
+              HasSubstr("has this bin already"));
   ASSERT_EQ(changed(*south_, "INSERT INTO spares(item, bin) VALUES('nut', 'b')"), "1");
   EXPECT_THAT(changed(*north_, "CREATE UNIQUE INDEX i ON spares(n)"), HasSubstr("equal values"));
   EXPECT_THAT(changed(*north_, "UPDATE spares SET revision = 1"), HasSubstr("IF REVISION"));

@@ -411,7 +411,7 @@ TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
     return sh("dunlin sql --config agent.toml <" + folder_.write("query.sql", text));
   };
   EXPECT_THAT(sql("SELECT * FROM ari"), HasSubstr("did you mean air?"));
-  EXPECT_THAT(sql("SELECT avg(\"typo\") FROM stream_air"), HasSubstr("no such column"));
+  EXPECT_THAT(sql("SELECT avg(\"typo\") FROM stream_air"), HasSubstr("no column called"));
   EXPECT_THAT(sql("SELECT name FROM latest('air')"), HasSubstr("in the column device"));
   EXPECT_THAT(sql("SELECT * FROM stream_bed-room"), HasSubstr("brackets"));
   EXPECT_THAT(sql("DELETE FROM stream_air"), HasSubstr("on a gateway"));

@@ -487,7 +487,7 @@ def test_nonsense_is_no_name(fleet):
         ("odd.a/odd.typo > 1", "has the field odd.typo"), ("odd.a + odd.b", "compare the value"), ("increase(odd.a, 1d) * odd.b > 1", "may change within"),
         ("odd.a{x=1} * 2 > 1", "no tag x"), ("odd.a > 1 for 5x", "write the duration"),
         ("odd.a * 2 > 1 or even.a > 1", "a rule for each side"),
-        ("SELECT nope FROM odd", "no such column"), ("SELECT FROM", "syntax error"),
+        ("SELECT nope FROM odd", "no column called"), ("SELECT FROM", "has a mistake at"),
         ("WITH x AS (SELECT 1) DELETE FROM odd", "only read"), ("SELECT 1; DROP TABLE x", "one statement"),
         ("SELECT a FROM odd WHERE time > :from", "no parameters"), ("every 1ms SELECT 1", "interval"),
     ]:
@@ -503,7 +503,7 @@ def test_a_query_alerts_once_and_a_failure_resolves_nothing(fleet):
     put_rule(gate, "slow", "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT max(i) FROM n")
     put_rule(gate, "low", "-- Stock is low\nevery 1s for 1s SELECT item, amount FROM stock WHERE amount < 5",
              notify="ops")
-    fleet.await_rule("low", "waiting", "no such table")
+    fleet.await_rule("low", "waiting", "no table called")
     gate.ask("/v1/rules/slow", method="DELETE")
     gate.sql("CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER)")
     gate.sql("INSERT INTO stock VALUES ('fuse', 2), ('wire', 9)")
@@ -521,7 +521,7 @@ def test_a_query_alerts_once_and_a_failure_resolves_nothing(fleet):
     fleet.await_rule("wide", "broken", "over 1,000 rows")
     gate.stop()
     gate.start()
-    fleet.await_rule("low", "firing", "no such column")
+    fleet.await_rule("low", "firing", "no column called")
     same("alerts after a restart", gate.records("/v1/alerts?rule=low"), alerts)
     gate.sql("ALTER TABLE stock RENAME COLUMN rest TO amount")
     gate.sql("UPDATE stock SET amount = 7")

@@ -282,7 +282,7 @@ def test_a_customer_computes_only_with_her_own_devices(rig):
         rig.eventually(lambda: same(table, bea.sql(f"SELECT device, value FROM {table}"), [["shop", 2]]))
     same("her values", [(each["name"], each["formula"]) for each in bea.records("/v1/formulas")], [("twice", None)])
     same("the unit", [each["unit"] for each in bea.records("/v1/metadata")], ["W"])
-    with pytest.raises(Refused, match="no such table: mixed"):
+    with pytest.raises(Refused, match="no table called mixed"):
         bea.sql("SELECT * FROM mixed")
     with pytest.raises(Refused, match="no stream has the field secret.w"):
         bea.sql("SELECT * FROM latest('=secret.w * 1')")

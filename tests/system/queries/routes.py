@@ -194,7 +194,7 @@ class QueryRoutes:
             try:
                 self.sql_functions[call] = bool(self.sql("SELECT " + call.format(1)))
             except Refused as error:
-                self.sql_functions[call] = not re.search("no such function|wrong number of arguments", str(error))
+                self.sql_functions[call] = not re.search("no function called|another number of arguments", str(error))
         if not self.sql_functions.get(call):
             return
         bucket = "NULL"

@@ -42,10 +42,10 @@ TEST_F(ImportTest, AFileMayBeImportedAgain) {
     text += std::to_string(i) + ".01.2024;9:00;" + std::to_string(i) + ",5\n";
   const std::string file = folder_.write("attic.csv", text);
   EXPECT_TRUE(imports({.file = file, .dry_run = true}));
-  EXPECT_NE(count("attic").find("no such table"), std::string::npos);
+  EXPECT_NE(count("attic").find("no table called"), std::string::npos);
   ASSERT_NE(std::freopen("/dev/null", "r", stdin), nullptr);
   EXPECT_FALSE(imports({file})) << "nobody can answer";
-  EXPECT_NE(count("attic").find("no such table"), std::string::npos);
+  EXPECT_NE(count("attic").find("no table called"), std::string::npos);
   ASSERT_TRUE(imports({.file = file, .yes = true}));
   EXPECT_EQ(count("attic"), "20 29.5");
   const std::string copy = folder_.write("copy.csv", text + "30.01.2024;9:00;30,5\n");

@@ -59,7 +59,7 @@ TEST_F(QueryTest, WrongSqlComesBackInSqlitesWords) {
   Reader reader = open();
   const Result<Table> result = reader.query("SELECT colour FROM samples");
   EXPECT_EQ(code_of(result), Errc::invalid_argument);
-  EXPECT_EQ(result.error().context, "no such column: colour");
+  EXPECT_EQ(result.error().context, "there is no column called colour");
   EXPECT_EQ(code_of(reader.query("SELECT * FROM stream_none")), Errc::invalid_argument);
   EXPECT_EQ(code_of(reader.query("SELECT abs(-9223372036854775808)")), Errc::invalid_argument);
   EXPECT_EQ(code_of(reader.query("SELECT zeroblob(1000000000)")), Errc::invalid_argument);

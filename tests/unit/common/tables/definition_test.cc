@@ -86,12 +86,12 @@ TEST(Definition, RefusesUnmergeableDefinitionsWithTheReason) {
       {"CREATE TABLE t(a PRIMARY KEY, b CHECK(b > random()))", "is not deterministic"},
       {"CREATE VIEW segments AS SELECT 1", "reserved"},
       {"ALTER TABLE shelf RENAME TO kv", "has the name 'kv' already"},
-      {"ALTER TABLE shelf DROP nothing", "no such column"},
-      {"DROP INDEX nothing", "no such index"},
+      {"ALTER TABLE shelf DROP nothing", "no column called"},
+      {"DROP INDEX nothing", "no index called"},
       {"CREATE INDEX i ON nowhere(a)", "there is no table 'nowhere'"},
-      {"CREATE TABLE t(a PRIMARY KEY,,)", "syntax error"},
+      {"CREATE TABLE t(a PRIMARY KEY,,)", "has a mistake at"},
       {"CREATE TABLE", "a table needs a list of columns"},
-      {"CREATE TABLE t(a PRIMARY KEY, 'b", "unrecognized token"},
+      {"CREATE TABLE t(a PRIMARY KEY, 'b", "lacks its closing quote"},
   };
   for (const auto& [sql, expected] : refusals) {
     EXPECT_NE(reason(sql).find(expected), std::string::npos) << sql << ": " << reason(sql);

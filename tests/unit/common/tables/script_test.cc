@@ -162,8 +162,8 @@ TEST_F(Scripts, ChecksForeignKeysLocallyAndKeepsOrphansOfAMerge) {
       " t INTEGER NOT NULL REFERENCES t(k) ON DELETE CASCADE);"
       " INSERT INTO child VALUES(1, 1)");
   van.pull(desk);
-  EXPECT_SAYS(desk.refusal("INSERT INTO child VALUES(2, 7)"), "FOREIGN KEY constraint failed");
-  EXPECT_SAYS(desk.refusal("INSERT INTO child(id) VALUES(2)"), "NOT NULL constraint failed");
+  EXPECT_SAYS(desk.refusal("INSERT INTO child VALUES(2, 7)"), "refers to a missing row");
+  EXPECT_SAYS(desk.refusal("INSERT INTO child(id) VALUES(2)"), "needs a value for");
   desk.define("ALTER TABLE t RENAME TO parent");
   desk.write("DELETE FROM parent");
   van.write("INSERT INTO child VALUES(2, 1)");
@@ -179,18 +179,19 @@ TEST_F(Scripts, ChecksForeignKeysLocallyAndKeepsOrphansOfAMerge) {
   for (const char* sql : {"INSERT INTO child VALUES(3, 7); DELETE FROM child WHERE id = 2",
                           "UPDATE pet SET t = 7; INSERT INTO parent(k) VALUES(1)",
                           "DELETE FROM parent; DELETE FROM child"})
-    EXPECT_SAYS(desk.refusal(sql), "FOREIGN KEY constraint failed") << sql;
+    EXPECT_SAYS(desk.refusal(sql), "refers to a missing row") << sql;
   desk.write("PRAGMA foreign_keys = OFF; UPDATE pet SET t = 7; PRAGMA foreign_keys = ON");
 }
 
 TEST_F(Scripts, AFillKeepsTheConstraintsOfItsColumn) {
   desk.define("INSERT INTO t VALUES(2, 10, 'b'); CREATE TABLE notes(name TEXT PRIMARY KEY)");
-  EXPECT_SAYS(refused("ALTER TABLE t ADD x CHECK(x < 2); UPDATE t SET x = k"), "CHECK");
-  EXPECT_SAYS(refused("ALTER TABLE t ADD x DEFAULT 1 CHECK(x = k)"), "CHECK");
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x CHECK(x < 2); UPDATE t SET x = k"),
+              "must meet the condition");
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x DEFAULT 1 CHECK(x = k)"), "must meet the condition");
   EXPECT_SAYS(refused("ALTER TABLE t ADD x; CREATE UNIQUE INDEX i ON t(x); UPDATE t SET x = c"),
               "equal values");
   const std::string refer = "ALTER TABLE t ADD x REFERENCES notes; UPDATE t SET x = note;";
-  EXPECT_SAYS(refused(refer), "FOREIGN KEY");
+  EXPECT_SAYS(refused(refer), "refers to a missing row");
   desk.define(refer + "INSERT INTO notes VALUES('a'), ('b')");
   expect_everywhere("SELECT x FROM t", "a\nb\n");
 }
@@ -203,9 +204,9 @@ TEST_F(Scripts, TakesTheUsualClausesAndPrintsASchemaThatRunsAgain) {
       " price DECIMAL(4,2) DEFAULT 4.99 CHECK(price > step), mail TEXT COLLATE NOCASE UNIQUE);"
       " CREATE INDEX by_price ON post(price DESC); CREATE VIEW dear AS SELECT * FROM t WHERE c > 5;"
       " INSERT INTO post(mail) VALUES('A'); ALTER TABLE post RENAME step TO \"order\"");
-  EXPECT_SAYS(desk.refusal("INSERT INTO post(mail) VALUES('a')"), "UNIQUE");
+  EXPECT_SAYS(desk.refusal("INSERT INTO post(mail) VALUES('a')"), "has this mail already");
   EXPECT_SAYS(desk.refusal("UPDATE post SET price = 0"),
-              "CHECK constraint failed: price > \"order\"");
+              "must meet the condition price > \"order\"");
   const std::string schema = "SELECT sql || ';' FROM dunlin_schema";
   Replica other(9);
   other.define(desk.query(schema));
@@ -224,8 +225,8 @@ TEST_F(Scripts, TakesADumpWithDecimalsAndJson) {
       " INSERT INTO a VALUES(1, '0.99', '{}'), (2, 20, '[]'); ANALYZE sqlite_schema;"
       " DELETE FROM sqlite_sequence; INSERT INTO sqlite_sequence VALUES('a', 2)");
   expect_everywhere("SELECT id FROM a WHERE p > 5", "2\n");
-  EXPECT_SAYS(desk.refusal("UPDATE a SET j = '{'"), "CHECK constraint failed");
-  EXPECT_SAYS(refused("ALTER TABLE a ADD x CHECK(fts3_tokenizer(x))"), "not authorized");
+  EXPECT_SAYS(desk.refusal("UPDATE a SET j = '{'"), "must meet the condition");
+  EXPECT_SAYS(refused("ALTER TABLE a ADD x CHECK(fts3_tokenizer(x))"), "is not allowed here");
 }
 
 TEST_F(Scripts, NumbersInQuotesCompareAsNumbers) {
@@ -309,7 +310,7 @@ TEST_F(Scripts, EarlierAndForgedDefinitionsLeaveThoseOfTheOperatorAlone) {
   EXPECT_EQ(chief.pull(desk).refused, forged.size());
   chief.define("CREATE VIEW big" + text, kNow + 2000);
   chief.write("DELETE FROM safe WHERE k = 1", kNow + 4000);
-  EXPECT_SAYS(chief.refusal("DELETE FROM safe"), "FOREIGN KEY");
+  EXPECT_SAYS(chief.refusal("DELETE FROM safe"), "refers to a missing row");
   for (Replica* author : {&desk, &chief, &desk}) van.pull(*author);
   for (Replica* node : {&chief, &van}) {
     EXPECT_EQ(node->query("SELECT * FROM safe"), "2|0\n");

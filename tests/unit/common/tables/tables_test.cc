@@ -129,7 +129,7 @@ TEST_F(TablesTest, TwoRowsMayTakeOneUniqueValue) {
   a_.write("INSERT INTO pins VALUES('lamp', 4)", kNow + 20);
   b_.write("INSERT INTO pins VALUES('fan', 4)", kNow + 10);
   EXPECT_EQ(a_.refusal("INSERT INTO pins VALUES('pump', 4)"),
-            "exists: pins [pump]: the row [lamp] has this value already, and it must be UNIQUE");
+            "exists: the row [lamp] of pins has this pin already");
   exchange();
   expect_all("SELECT * FROM pins", "fan|4\nlamp|4\n");
   expect_all("SELECT DISTINCT row, \"column\", kept FROM conflicts", "lamp|UNIQUE(pin)|fan\n");
@@ -341,14 +341,14 @@ TEST_F(TablesTest, RefusedWritesLeaveNothingBehind) {
       {"ATTACH 'x' AS y", "DROP only"},
       {"COMMIT", "each BEGIN needs one COMMIT"},
       {"CREATE TEMP TRIGGER t AFTER INSERT ON stock BEGIN SELECT 1; END", "DROP only"},
-      {"INSERT INTO stock(item) VALUES(NULL)", "NOT NULL constraint failed: stock.item"},
-      {"INSERT INTO stock(item, amount) VALUES('x', 'many')", "cannot store TEXT value in INTEGER"},
+      {"INSERT INTO stock(item) VALUES(NULL)", "a row of stock needs a value for item"},
+      {"INSERT INTO stock(item, amount) VALUES('x', 'many')", "takes only whole numbers"},
       {"INSERT INTO stock(item) VALUES(CAST(x'ff' AS TEXT))", "text must be UTF-8"},
-      {"INSERT INTO stock(item) VALUES('x'); INSERT INTO nowhere VALUES(1)", "no such table"},
-      {"INSERT INTO stock(item) VALUES(hex(fts3_tokenizer('simple')))", "not authorized"},
-      {"INSERT INTO stock(item) SELECT count(*) FROM fts3tokenize", "no such table"},
-      {"INSERT INTO stock(item) SELECT sql FROM sqlite_stmt", "no such table"},
-      {"DELETE FROM stock WHERE \"typo\" <> 'x'", "no such column"},
+      {"INSERT INTO stock(item) VALUES('x'); INSERT INTO nowhere VALUES(1)", "no table called"},
+      {"INSERT INTO stock(item) VALUES(hex(fts3_tokenizer('simple')))", "is not allowed here"},
+      {"INSERT INTO stock(item) SELECT count(*) FROM fts3tokenize", "no table called"},
+      {"INSERT INTO stock(item) SELECT sql FROM sqlite_stmt", "no table called"},
+      {"DELETE FROM stock WHERE \"typo\" <> 'x'", "no column called"},
       {"INSERT INTO stock(item) VALUES(?1)", "1 parameter, but got 0 values"},
       {"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1001)"
        " INSERT INTO stock(item) SELECT i FROM n",
