@@ -11,6 +11,13 @@ export function number(value: number) {
   return (size < 1e5 ? precise : whole).format(value);
 }
 
+// Rounds off the digits that binary arithmetic leaves behind, as in 8.200000000000003. The difference
+// of two meter readings has them from about the eleventh digit on. Shorter numbers stay as they are.
+export function withoutNoise(value: number) {
+  if (Number.isInteger(value) || !isFinite(value) || +value.toPrecision(13) === value) return value;
+  return +value.toPrecision(Math.max(10, Math.floor(Math.log10(Math.abs(value))) + 4));
+}
+
 export function count(amount: number, one: string, many = one + "s") {
   return `${number(amount)} ${amount === 1 ? one : many}`;
 }
