@@ -18,18 +18,20 @@ export interface Comparison {
   stream: string; field: string; test: string; limit: string; hold: string; tags: Condition[];
   hours?: Hours;
 }
-// Times such as "22:00", days such as "Mon-Fri", and the name of a zone. "" sets no limit.
+// Times such as "22:00", days such as "Mon-Fri", and the name of a zone. "" sets no limit, so one
+// time alone has midnight as its partner.
 interface Hours { from: string; to: string; days: string; zone: string }
 type Catalog = Map<string, Field[]>;
 
 const TESTS: [string, string][] = [...SIGNS, ["==", "is"], ["!=", "is not"], ["missing", "is silent"]];
 const HOLDS = Object.entries({
-  "": 0, "30s": MINUTE / 2, "2m": 2 * MINUTE, "10m": 10 * MINUTE, "30m": 30 * MINUTE, "1h": HOUR,
-  "3h": 3 * HOUR, "6h": 6 * HOUR, "1d": DAY, "3d": 3 * DAY, "14d": 14 * DAY,
+  "": 0, "30s": MINUTE / 2, "1m": MINUTE, "2m": 2 * MINUTE, "5m": 5 * MINUTE, "10m": 10 * MINUTE,
+  "30m": 30 * MINUTE, "1h": HOUR, "3h": 3 * HOUR, "6h": 6 * HOUR, "1d": DAY, "3d": 3 * DAY,
+  "14d": 14 * DAY,
 });
 const DAYS: [string, string][] =
   [["", "Every day"], ["Mon-Fri", "Monday to Friday"], ["Sat-Sun", "Saturday and Sunday"]];
-const ANY = "*";
+const ANY = "*", MIDNIGHT = "00:00";
 
 const word = (text: string) => (/^[\w./-]+$/.test(text) ? text : inQuotes(text));
 const unquoted = (text: string) => text.replace(/^(['"])(.*)\1$/, "$2");
@@ -43,8 +45,17 @@ function fieldsOf(catalog: Catalog, stream: string) {
 }
 
 function hoursText({ from, to, days, zone }: Hours) {
-  const words = [from && to && `between ${from} and ${to}`, days && `on ${days}`];
+  const words = [(from || to) && `between ${from || MIDNIGHT} and ${to || MIDNIGHT}`, days && `on ${days}`];
   return [...words, words.some(Boolean) && zone && `in ${zone}`];
+}
+
+// Says what the hours mean, because an empty time and a night are not obvious.
+function hoursNote({ from, to, days, zone }: Hours) {
+  if (!from && !to) return "";
+  const named = (time: string) => (!time || time === MIDNIGHT ? "midnight" : time);
+  const overnight = named(to) !== "midnight" && to <= from;
+  return `From ${named(from)} until ${named(to)}${overnight ? " of the next day" : ""}, in the zone ${zone}.` +
+    (overnight && days ? " The day on which the hours begin counts." : "");
 }
 
 export function conditionText(catalog: Catalog, parts: Comparison) {
@@ -126,12 +137,14 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   const limitField = field("Limit", limit, unit), stateField = field("State", state);
   const tagFields = h("div", { class: "rule-tags" });
   const from = h("input", { type: "time" }), to = h("input", { type: "time" }), days = select(DAYS);
+  const hoursHint = h("p", { class: "muted", hidden: true });
   let zone = "";
   const controls = h("fieldset", { class: "rule-builder", "aria-label": "Comparison" },
     h("div", { class: "rule-comparison" }, field("Stream", stream), field("Field", name),
       field("Test", test), limitField, stateField, field("For", hold)),
     tagFields,
-    h("div", { class: "rule-tags" }, field("Only from", from), field("Until", to), field("Days", days)));
+    h("div", { class: "rule-tags" }, field("Only from", from), field("Until", to), field("Days", days)),
+    hoursHint);
   const note = h("div", { class: "row rule-note" });
   let tags: ReturnType<typeof tagControl>[] = [];
   let suggestion = 0;  // the timer of the latest suggestSilence(), or 0 if the user has set `hold`
@@ -145,6 +158,22 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     hours: { from: from.value, to: to.value, days: days.value, zone: zone || localZone() },
     tags: tags.map(tag => tag.read()).filter(([, value]) => value),
   });
+
+  // Returns why the text would not say what the controls show, or "".
+  function problem() {
+    if (controls.disabled) return "";
+    const half = [from, to].findIndex(each => each.validity.badInput);
+    if (half >= 0) return `Complete the time under “${half ? "Until" : "Only from"}”, or empty it.`;
+    if (from.value && from.value === to.value && from.value !== MIDNIGHT && !days.value) {
+      return "“Only from” and “Until” are the same time. Change one, or empty both for the whole day.";
+    }
+    return takesNumber() ? ambiguityOf(limit.value) : "";
+  }
+
+  function showHours() {
+    fill(hoursHint, !problem() && hoursNote(read().hours!));
+    hoursHint.hidden = !hoursHint.firstChild;
+  }
 
   function showStream(chosen: Pick<Comparison, "field" | "tags">) {
     const fields = [...new Set(fieldsOf(catalog, stream.value).map(each => each.name))];
@@ -212,6 +241,7 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     }
     text.value = conditionText(catalog, read());
     showLimit();
+    showHours();
   }
 
   function useControls() {
@@ -245,9 +275,12 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     }
     [from.value, to.value, days.value, zone] = [hours.from, hours.to, hours.days, hours.zone];
     showLimit();
+    showHours();
   }
 
   controls.oninput = event => write(event.target);
+  // A time sends no event while it is half typed.
+  from.onkeyup = to.onkeyup = ({ target }) => target!.dispatchEvent(new Event("input", { bubbles: true }));
   text.oninput = follow;
   text.onkeydown = event => {
     if (event.key !== "Enter") return;
@@ -258,8 +291,7 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   showStream({ field: fieldsOf(catalog, stream.value)[0]?.name ?? "", tags: [] });
   follow();
   return {
-    text, comparison: () => (controls.disabled ? undefined : read()),
-    problem: () => (!controls.disabled && takesNumber() ? ambiguityOf(limit.value) : ""),
+    text, problem, comparison: () => (controls.disabled ? undefined : read()),
     body: [controls, h("div", { class: "field" }, field("Condition", text), note)],
   };
 }

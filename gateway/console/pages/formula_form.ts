@@ -17,7 +17,7 @@ export interface Start { formula?: string; sql?: string }
 function compared(value: Controls, [sign = ">", initial, length = ""]: string[]): Controls {
   const unit = h("span"), explain = () => update(unit, symbol(value.unit()));
   const test = select(SIGNS, sign), limit = numberControl("Limit", initial, unit);
-  const hold = menu([["", "a moment"], ...LENGTHS], length);
+  const hold = menu([["", "a moment"], ["1m", "1 minute"], ["5m", "5 minutes"], ...LENGTHS], length);
   explain();
   return {
     body: h("div", { class: "formula-terms", oninput: explain }, value.body,
