@@ -124,19 +124,23 @@ function listControl(key: Key, value?: Setting): Control {
   } };
 }
 
-// Edits a field definition, which is NAME, NAME:TYPE or NAME:TYPE:UNIT.
-function fieldControl(key: Key, value?: Setting): Control {
+// Edits a field definition, which is NAME, NAME:TYPE or NAME:TYPE:UNIT. `unnamed` returns the name
+// for a field that the user gives none.
+function fieldControl(key: Key, value?: Setting, unnamed?: () => string): Control {
   const [name, type = "", ...unit] = String(value ?? key.default ?? "").split(":");
   const names = h("input", { ...PLAIN, value: name, required: key.required, pattern: "[^:]*",
     title: "A name without a colon", placeholder: key.example });
   const types = select([...new Map([["", "Automatic"], [type, type || "Automatic"],
     ...Object.entries(FIELD_TYPES)])], type);
   const units = h("input", { ...PLAIN, value: unit.join(":"), placeholder: "such as W" });
+  // A unit or a type needs a name.
+  const oninput = () => (names.required = Boolean(key.required) ||
+    (!unnamed && Boolean(units.value.trim() || types.value)));
   return {
-    element: h("div", { class: "input-field" }, labelled(key.label, names), labelled("Unit", units),
-      labelled("Stored as", types)),
+    element: h("div", { class: "input-field", oninput }, labelled(key.label, names),
+      labelled("Unit", units), labelled("Stored as", types)),
     read() {
-      const unit = units.value.trim(), name = names.value.trim();
+      const unit = units.value.trim(), name = names.value.trim() || unnamed?.();
       // The syntax has no unit without a type.
       const parts = [name, types.value || (unit && "double"), unit].filter(Boolean).join(":");
       return !name || parts === key.default ? undefined : parts;
@@ -151,10 +155,22 @@ function pairsControl(key: Key, value?: Setting): Control {
   function add(name?: string, text?: Setting) {
     const part = (label: string): Key =>
       ({ name: "", control: "text", label, required: key.required && !rows.length });
-    const row = [textControl(part(left), name), (fields ? fieldControl : textControl)(part(right), text)];
+    const first = textControl(part(left), name);
+    // A member without a field's name keeps its own.
+    const row = [first, fields ? fieldControl(part(right), text, () => String(first.read() ?? ""))
+      : textControl(part(right), text)];
+    const [names, values] = row.map(each => each.element.querySelector("input")!);
+    // Half a row would be lost. Only what the device has offered may stay without a value.
+    const oninput = () => {
+      const hasValue = [...row[1].element.querySelectorAll<HTMLInputElement>("input, select")]
+        .some(each => each.value.trim());
+      names.setCustomValidity(hasValue && !first.read() ? "Fill this in, or empty the whole row." : "");
+      values.setCustomValidity(!fields && !hasValue && first.read() && !key.offer
+        ? "Fill this in, or empty the whole row." : "");
+    };
     rows.push(row);
-    list.append(h("div", {}, row.map(each => each.element)));
-    return row[0].element.querySelector("input")!;
+    list.append(h("div", { oninput }, row.map(each => each.element)));
+    return names;
   }
   for (const [name, text] of Object.entries(value ?? {})) add(name, text);
   if (!rows.length && key.required) add();
@@ -162,9 +178,7 @@ function pairsControl(key: Key, value?: Setting): Control {
     element: h("fieldset", {}, h("legend", {}, key.label), list,
       button("Add a row", () => add().focus())),
     read() {
-      // A member without a field's name keeps its own.
-      const pairs = rows.map(([name, text]) => [name.read(), text.read() ?? (fields && name.read())])
-        .filter(pair => pair.every(Boolean));
+      const pairs = rows.map(row => row.map(each => each.read())).filter(pair => pair.every(Boolean));
       return pairs.length ? Object.fromEntries(pairs) : undefined;
     },
     offer: offered => offered?.forEach(each =>
