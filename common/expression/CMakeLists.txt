@@ -1,3 +1,3 @@
 dunlin_library(expression
-  SOURCES hours.cc lexer.cc parser.cc
+  SOURCES hours.cc lexer.cc parser.cc spelling.cc
   DEPS dunlin::base)

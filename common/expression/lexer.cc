@@ -5,7 +5,7 @@
 #include <charconv>
 #include <cmath>
 
-#include "common/base/text/units.h"
+#include "common/expression/spelling.h"
 
 namespace dunlin::expression {
 
@@ -54,6 +54,10 @@ std::string_view Lexer::advance(std::size_t size) {
   return token;
 }
 
+std::string_view Lexer::rest_with_digits() const {
+  return source_.substr(source_.substr(0, position_).find_last_not_of("0123456789.") + 1);
+}
+
 bool Lexer::take(std::string_view symbol) {
   return rest().starts_with(symbol) && !advance(symbol.size()).empty();
 }
@@ -96,12 +100,16 @@ std::optional<double> Lexer::take_number() {
 }
 
 std::string Lexer::take_duration() {
-  const auto next_word = [this] { return rest().substr(0, rest().find_first_of(" )")); };
-  if (next_word().find_first_not_of("0123456789.dhimnosuwy") != std::string_view::npos) return "";
-  std::string text(take_before(" )"));
-  if (!next_word().empty() && parse_duration(text + " " + std::string(next_word())).ok())
-    text += take_before(" )");
-  return text;
+  if (const std::optional<DurationInWords> words = duration_in_words(rest())) {
+    respelt_ += source_.substr(respelt_end_, position_ - respelt_end_);
+    respelt_ += words->brief;
+    respelt_end_ = position_ + words->size;
+    advance(words->size);
+    return words->brief;
+  }
+  const std::string_view word = rest().substr(0, rest().find_first_of(" )"));
+  if (word.find_first_not_of("0123456789.dhimnosuwy") != std::string_view::npos) return "";
+  return std::string(take_before(" )"));
 }
 
 Result<std::optional<Hours>> Lexer::take_hours() {

@@ -19,6 +19,11 @@ class Lexer {
   std::size_t position() const { return position_; }    // of the next token
   std::size_t token_end() const { return token_end_; }  // of the last one
 
+  // Returns the rest, with the digits that stand directly before it.
+  std::string_view rest_with_digits() const;
+  // Returns the whole text, with what take_duration() has returned for durations in words.
+  std::string respelt() const { return respelt_ + std::string(source_.substr(respelt_end_)); }
+
   bool take(std::string_view symbol);
   bool take_keyword(std::string_view keyword);
   // Takes a run of the characters < > = !.
@@ -29,7 +34,7 @@ class Lexer {
   std::string_view take_function();
   // Takes a number of a formula, unless it is the beginning of a name.
   std::optional<double> take_number();
-  // Takes a number and its unit, and returns them without blanks.
+  // Takes a number and its unit, and returns them without blanks. A unit in words becomes brief.
   std::string take_duration();
   Result<std::optional<Hours>> take_hours();
 
@@ -54,6 +59,8 @@ class Lexer {
   std::string_view source_;
   Place place_;
   std::size_t position_ = 0, token_end_ = 0;
+  std::string respelt_;  // stands for the source up to `respelt_end_`
+  std::size_t respelt_end_ = 0;
 };
 
 }  // namespace dunlin::expression

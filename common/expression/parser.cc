@@ -7,6 +7,7 @@
 #include "common/base/text/utf8.h"
 #include "common/expression/expression.h"
 #include "common/expression/lexer.h"
+#include "common/expression/spelling.h"
 
 namespace dunlin::expression {
 
@@ -57,6 +58,8 @@ class Parser {
     return std::move(tree_);
   }
 
+  std::string respelt() const { return lexer_.respelt(); }
+
  private:
   // The left side of a comparison names a field, and the right side may be a word or a text.
   enum class Side : std::uint8_t { left, right };
@@ -70,6 +73,7 @@ class Parser {
   }
 
   Error expected(const std::string& what) const {
+    if (const auto advice = misspelt_number(lexer_.rest_with_digits())) return *advice;
     return refusal("the " + noun() + " needs " + what +
                    (lexer_.rest().empty() ? " at its end" : " before " + excerpt_of_rest()));
   }
@@ -152,7 +156,7 @@ class Parser {
 
   Result<std::string> duration() {
     std::string text = lexer_.take_duration();
-    if (text.empty()) return refusal(kDurationAdvice);
+    if (text.empty()) return misspelt_number(lexer_.rest()).value_or(refusal(kDurationAdvice));
     return text;
   }
 
@@ -189,6 +193,9 @@ class Parser {
           kSignSpellings, [&made](const auto& each) { return each.first == made.text; });
       if (known == std::end(kSignSpellings)) return refusal(kSignAdvice);
       made.sign = known->second;
+      // After == or !=, a filter has other advice for a list such as 1,2.
+      const auto advice = misspelt_number(lexer_.rest());
+      if (advice && place_ == Place::filter && made.sign < Sign::equal) return *advice;
       DUNLIN_ASSIGN(made.right, as_value(sum(Side::right)));
     }
     return add(std::move(made), begin);
@@ -288,6 +295,8 @@ class Parser {
     if (value.is_quoted) return Node{.kind = Kind::text, .text = std::move(value.text)};
     if (value.text.empty() || (place_ == Place::rule && value.text == "for"))
       return refusal("a value must follow the comparison");
+    if (const auto advice = misspelt_number(value.text); advice && place_ == Place::rule)
+      return *advice;
     const std::optional<double> number = number_from<double>(value.text);
     if (!number || !std::isfinite(*number))
       return Node{.kind = Kind::word, .text = std::move(value.text)};
@@ -342,6 +351,13 @@ Result<Tree> parse(std::string_view source, Place place, const Exists& exists) {
     return refusal(std::string(place == Place::rule ? "a condition" : "a formula") +
                    " is one line of at most 512 bytes of UTF-8");
   return Parser(source, place, exists).parse();
+}
+
+std::optional<std::string> with_brief_durations(std::string_view source, Place place) {
+  const Exists none;
+  Parser parser(source, place, none);
+  if (source.size() > kSourceBytesMax || !parser.parse().ok()) return std::nullopt;
+  return parser.respelt();
 }
 
 }  // namespace dunlin::expression

@@ -4,6 +4,7 @@
 
 #include "common/base/text/units.h"
 #include "common/base/text/utf8.h"
+#include "common/expression/spelling.h"
 #include "common/rules/condition.h"
 #include "common/storage/sandbox/sql_words.h"
 
@@ -16,23 +17,32 @@ constexpr char kBlanks[] = " \t\r\n";
 
 // The parts of `[every DURATION] [for DURATION] SELECT ...`.
 struct QueryParts {
-  std::string_view every, hold, sql;
+  std::string every, hold;
+  std::string head;  // all before `sql`, with brief durations
+  std::string_view sql;
 };
 
 std::optional<QueryParts> parts_of_query(std::string_view text) {
   QueryParts parts;
+  std::size_t head_end = 0;
   for (auto word = storage::next_word(text); word && !word->quoted;) {
     // Without a blank after it, the word begins the name of a stream.
     const std::size_t next = text.find_first_not_of(kBlanks, word->end);
     if (next == text.npos || (next == word->end && text[next] != '*' && text[next] != '(')) break;
     if (word->text == "select" || word->text == "with") {
+      parts.head += text.substr(head_end, word->begin - head_end);
       parts.sql = text.substr(word->begin);
       return parts;
     }
-    std::string_view& duration = word->text == "every" ? parts.every : parts.hold;
+    std::string& duration = word->text == "every" ? parts.every : parts.hold;
     if ((word->text != "every" && word->text != "for") || !duration.empty()) break;
+    const auto words = expression::duration_in_words(text.substr(next));
     duration = text.substr(next, text.find_first_of(kBlanks, next) - next);
-    word = storage::next_word(text, {.text = {}, .end = next + duration.size()});
+    const std::size_t end = next + (words ? words->size : duration.size());
+    if (words) duration = words->brief;
+    parts.head += std::string(text.substr(head_end, next - head_end)) + duration;
+    head_end = end;
+    word = storage::next_word(text, {.text = {}, .end = end});
   }
   return std::nullopt;
 }
@@ -41,6 +51,18 @@ std::optional<QueryParts> parts_of_query(std::string_view text) {
 
 bool is_query(std::string_view condition) {
   return condition.starts_with('=') || parts_of_query(condition).has_value();
+}
+
+std::string in_stored_spelling(std::string_view condition) {
+  using expression::Place;
+  if (const std::optional<QueryParts> parts = parts_of_query(condition))
+    return parts->head + std::string(parts->sql);
+  const bool is_marked = condition.starts_with('=');
+  const std::string_view text = condition.substr(is_marked ? 1 : 0);
+  // The formula comes first, because a rule takes `increase(a.b, 1 hour)` for a name.
+  auto brief = expression::with_brief_durations(text, Place::formula);
+  if (!brief) brief = expression::with_brief_durations(text, Place::rule);
+  return (is_marked ? "=" : "") + brief.value_or(std::string(text));
 }
 
 std::string title_of(std::string_view condition) {

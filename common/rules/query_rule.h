@@ -21,4 +21,8 @@ struct QueryRule {
   static Result<QueryRule> with_durations(std::string_view every, std::string_view hold);
 };
 
+// Returns a condition, a formula or a query with "5m" in place of "5 minutes", so that nodes of
+// 0.5.0 read it. Returns a text that none of them can be as it is.
+std::string in_stored_spelling(std::string_view condition);
+
 }  // namespace dunlin::rules

@@ -137,9 +137,10 @@ Result<std::vector<std::string>> result_columns(query::Reader& reader,
 }
 
 Result<std::string> condition_to_save(query::Reader& reader, const std::string& given) {
-  const std::optional<std::string> marked = formula_in(given);
-  if (is_query(given) && !marked) return checked_query(reader, given);
-  DUNLIN_ASSIGN(const std::string text, with_zone(marked.value_or(given), hours_of(given)));
+  const std::string brief = in_stored_spelling(given);
+  const std::optional<std::string> marked = formula_in(brief);
+  if (is_query(brief) && !marked) return checked_query(reader, brief);
+  DUNLIN_ASSIGN(const std::string text, with_zone(marked.value_or(brief), hours_of(brief)));
   const Result<Formula> formula = formulas::parse_with(reader, text);
   if (marked) return checked_formula(reader, text, formula);
   if (query::kind_of_statement(text) != query::StatementKind::reads && !Condition::parse(text).ok())
