@@ -81,19 +81,6 @@ std::string marked_for(const std::string& condition, const std::string& text) {
   return rules::is_query(condition) ? std::string(kQueryMark) + text : text;
 }
 
-Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const std::string& name) {
-  DUNLIN_ASSIGN(const SqlResult found,
-                tables.query("SELECT condition, switch, scope, " + std::string(kNotifyOfRule) +
-                                 " FROM fleet_rules WHERE name = ?",
-                             {name}));
-  std::optional<Plan::ScopedRule> rule;
-  for (const SqlValues& row : found.rows)
-    rule = Plan::ScopedRule{{name, text_in(row[0]), text_in(row[1])},
-                            without_query_mark(text_in(row[2])),
-                            text_in(row[3])};
-  return rule;
-}
-
 Result<Plan::ScopedRule> existing_rule(SharedTables& tables, const std::string& name) {
   DUNLIN_ASSIGN(const auto rule, find_rule(tables, name));
   if (rule) return *rule;
@@ -207,6 +194,30 @@ Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir) {
                             row.text(5), row.text(6), row.time(7)});
       }));
   return silences;
+}
+
+Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const std::string& name) {
+  DUNLIN_ASSIGN(const SqlResult found,
+                tables.query("SELECT condition, switch, scope, " + std::string(kNotifyOfRule) +
+                                 " FROM fleet_rules WHERE name = ?",
+                             {name}));
+  std::optional<Plan::ScopedRule> rule;
+  for (const SqlValues& row : found.rows)
+    rule = Plan::ScopedRule{{name, text_in(row[0]), text_in(row[1])},
+                            without_query_mark(text_in(row[2])),
+                            text_in(row[3])};
+  return rule;
+}
+
+Result<std::optional<std::string>> find_setting(SharedTables& tables, const std::string& scope,
+                                                const std::string& key) {
+  DUNLIN_ASSIGN(const SqlResult found,
+                tables.query("SELECT value FROM fleet_settings"
+                             " WHERE scope = ? AND key = ? AND value IS NOT NULL",
+                             {scope, key}));
+  std::optional<std::string> value;
+  for (const SqlValues& row : found.rows) value = text_in(row[0]);
+  return value;
 }
 
 Result<void> record_alert(SharedTables& tables, const AlertKey& key, const rules::Alert& alert,

@@ -39,6 +39,12 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir);
 // present names.
 Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir);
 
+// Returns the rule with this name, if there is one.
+Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const std::string& name);
+// Returns the value of a row of fleet_settings, if it has one.
+Result<std::optional<std::string>> find_setting(SharedTables& tables, const std::string& scope,
+                                                const std::string& key);
+
 // Records that `gateway` has delivered an alert.
 Result<void> record_alert(SharedTables& tables, const AlertKey& key, const rules::Alert& alert,
                           const std::string& gateway);

@@ -27,7 +27,8 @@ export class Refusal extends Error {
   constructor(readonly status: number, readonly code: string, detail: string,
     readonly reason = "", readonly writers?: string[],
     readonly errors?: { key: string; message: string }[],
-    readonly missing?: string) {  // the name of a table or column that does not exist
+    readonly missing?: string,  // the name of a table or column that does not exist
+    readonly present?: unknown) {  // what a stale write would have replaced; see conflict.ts
     super(detail);
   }
 }
@@ -101,7 +102,7 @@ export async function request<Answer>(
     }
     if (answer.code !== "busy" || attempt === 3) {
       throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`,
-        answer.reason, answer.writers, answer.errors, answer.name);
+        answer.reason, answer.writers, answer.errors, answer.name, answer.present);
     }
     await new Promise(resume => setTimeout(resume, 1000));
   }

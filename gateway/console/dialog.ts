@@ -109,6 +109,17 @@ export function ask(question: Question) {
   return { close: () => dialog.close(), form, confirm };
 }
 
+// Asks before a risky step, and returns whether the user takes it.
+export async function agrees(title: string, action: string, ...body: Child[]) {
+  let agreed = false;
+  const { form, confirm } =
+    ask({ title, action, body, danger: true, secret: true, submit: async () => (agreed = true) });
+  // Cancel gets the focus, so that a second Enter for the form beneath does not agree.
+  (confirm.nextElementSibling as HTMLElement).focus();
+  await new Promise(closed => form.parentElement!.addEventListener("close", closed));
+  return agreed;
+}
+
 // Returns a function that posts the parts of one change. If the node wants a confirmation, that
 // function asks the user once, and rejects if the user declines.
 export function confirmingPost(path: string) {
@@ -119,11 +130,7 @@ export function confirmingPost(path: string) {
       return await post();
     } catch (error) {
       if (!(error instanceof Refusal) || error.reason !== "needs_confirmation") throw error;
-      const { form } = ask({
-        title: "Confirm the change", action: "Save anyway", danger: true, secret: true,
-        body: h("p", {}, prose(error.message)), submit: async () => (confirm = true),
-      });
-      await new Promise(closed => form.parentElement!.addEventListener("close", closed));
+      confirm = await agrees("Confirm the change", "Save anyway", h("p", {}, prose(error.message)));
       if (!confirm) throw new Error("The change is not saved.");
       return post();
     }

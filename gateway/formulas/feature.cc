@@ -2,10 +2,13 @@
 // values").
 #include "gateway/feature.h"
 
+#include <mutex>
 #include <nlohmann/json.hpp>
 
+#include "common/api/precondition.h"
 #include "common/api/read/queries.h"
 #include "common/api/request_body.h"
+#include "common/expression/spelling.h"
 #include "common/query/sql/samples_table.h"
 #include "gateway/formulas/value.h"
 #include "gateway/manage/plan_endpoints.h"
@@ -49,11 +52,21 @@ Result<std::string> checked(series::Snapshot& context, const std::string& name, 
   return text;
 }
 
+std::mutex formula_edits;  // held from the check of a precondition to the write
+
+Result<void> check_expected_formula(const api::Precondition& expected, SharedTables& tables,
+                                    const std::string& name) {
+  DUNLIN_ASSIGN(const auto present, fleet::find_setting(tables, series::kFormulaScope, name));
+  return expected.check(present ? json(*present) : json(), "the computed value " + name);
+}
+
 Result<json> put_formula(const Context& context, const fleet::PlanWriter& plan,
                          const http::Request& request) {
   api::Body body(request);
   const std::string name = name_in_path(request);
   std::string text = body.get<std::string>("formula");
+  text = expression::with_brief_durations(text, expression::Place::formula).value_or(text);
+  const api::Precondition expected(body);
   const auto zone = body.get<std::string>("timezone", local_zone_name());
   body.require(
       name.size() <= 64 && query::has_plain_table(name) && name[0] > '9' &&
@@ -75,11 +88,16 @@ Result<json> put_formula(const Context& context, const fleet::PlanWriter& plan,
         DUNLIN_ASSIGN(text, checked(snapshot, name, text, zone));
         return {};
       }));
+  const std::lock_guard lock(formula_edits);
+  DUNLIN_TRY(check_expected_formula(expected, plan.tables, name));
   DUNLIN_TRY(plan.put_formula(name, text));
   return json{{"formula", text}};
 }
 
 Result<json> delete_formula(const fleet::PlanWriter& plan, const http::Request& request) {
+  api::Body body(request);
+  const std::lock_guard lock(formula_edits);
+  DUNLIN_TRY(check_expected_formula(api::Precondition(body), plan.tables, name_in_path(request)));
   DUNLIN_ASSIGN(const std::string text, plan.remove_formula(name_in_path(request)));
   return json{{"formula", text}};
 }

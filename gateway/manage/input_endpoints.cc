@@ -1,5 +1,8 @@
 #include "gateway/manage/input_endpoints.h"
 
+#include <mutex>
+
+#include "common/api/precondition.h"
 #include "common/api/request_body.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text/json.h"
@@ -116,6 +119,13 @@ struct Inventory {
     return running &&
            inputs::with_input({}, name, *running) != inputs::with_input({}, name, known.settings);
   }
+  Result<void> check(const api::Precondition& expected, const std::string& name) const {
+    nlohmann::json present;
+    for (const auto& [each, definition] : inputs::definitions_of(known)) {
+      if (each == name && present.is_null()) present = config::file_toml(definition);
+    }
+    return expected.check(present, "the input " + name);
+  }
 };
 
 class InputEndpoints {
@@ -145,6 +155,7 @@ class InputEndpoints {
   Controller& controller_;
   OwnInputs& own_;
   const SettingsWriter& writer_;
+  std::mutex edits_;  // held from the check of a precondition to the write
   SystemCache cache_;
   const std::unique_ptr<Questions> questions_;
 };
@@ -319,10 +330,13 @@ Result<ordered_json> InputEndpoints::write(const http::Request& request, const s
 Result<ordered_json> InputEndpoints::save(const http::Request& request) {
   api::Body body(request);
   const std::string scope = body.scope();
+  const api::Precondition expected(body);
   DUNLIN_ASSIGN(const Posted posted, read_posted(body, request));
   if (!posted.definition) return Error{Errc::invalid_argument, "give \"input\" or \"toml\""};
   DUNLIN_TRY(posted.check());
+  const std::lock_guard lock(edits_);
   DUNLIN_ASSIGN(const Inventory inventory, inventory_of(scope));
+  DUNLIN_TRY(inventory.check(expected, posted.name));
   if (inventory.device && is_micro(*inventory.device))
     return Error{Errc::invalid_argument, fleet::micro_lacks("inputs")};
   if (!request.administers) {
@@ -340,9 +354,12 @@ Result<ordered_json> InputEndpoints::remove(const http::Request& request) {
   api::Body body(request);
   const std::string scope = body.scope();
   const auto name = body.get<std::string>("name");
+  const api::Precondition expected(body);
   body.require(inputs::is_input_name(name), "no input can have this name");
   DUNLIN_TRY(body.check());
+  const std::lock_guard lock(edits_);
   DUNLIN_ASSIGN(const Inventory inventory, inventory_of(scope));
+  DUNLIN_TRY(inventory.check(expected, name));
   const auto all = inputs::definitions_of(inventory.known);
   const auto is_it = [&](const auto& each) { return each.first == name; };
   if (inventory.complete && std::ranges::none_of(all, is_it))

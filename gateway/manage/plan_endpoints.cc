@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "common/api/precondition.h"
 #include "common/api/read/queries.h"
 #include "common/api/request_body.h"
 #include "common/api/status/replaced_nodes.h"
@@ -37,12 +38,26 @@ SettingsWriter::Consent consent_in(Body& body) {
   return {body.get<bool>("force", false), body.get<bool>("confirm", false)};
 }
 
+// Returns the values that the scopes have for the keys of `changes`, by scope and key.
+Result<json> present_settings(SharedTables& tables, const std::vector<std::string>& scopes,
+                              const PlanWriter::Changes& changes) {
+  json present = json::object();
+  for (const std::string& scope : scopes) {
+    for (const auto& change : changes) {
+      DUNLIN_ASSIGN(const auto value, fleet::find_setting(tables, scope, change.first));
+      present[scope][change.first] = value ? json(*value) : json();
+    }
+  }
+  return present;
+}
+
 Result<json> post_settings(const Context& context, const SettingsWriter& writer,
                            const PlanWriter& plan, const http::Request& request) {
   Body body(request);
   const std::vector<std::string> scopes = body.scopes();
   const json settings = body.take("settings");
   const SettingsWriter::Consent consent = consent_in(body);
+  const api::Precondition expected(body);
   body.require(settings.is_object() && !settings.empty(),
                "name a setting, such as input.host.interval");
   DUNLIN_TRY(body.check());
@@ -60,6 +75,12 @@ Result<json> post_settings(const Context& context, const SettingsWriter& writer,
   }
   if (std::ranges::any_of(changes, [](const auto& each) { return each.second.has_value(); }))
     DUNLIN_TRY(check_supported(context, scopes, "settings"));
+  static std::mutex mutex;  // no other request may write between the check and the write
+  const std::lock_guard lock(mutex);
+  if (expected.is_given()) {
+    DUNLIN_ASSIGN(const json present, present_settings(plan.tables, scopes, changes));
+    DUNLIN_TRY(expected.check(present, "the setting"));
+  }
   DUNLIN_ASSIGN(const auto warnings, writer.save(plan, scopes, changes, consent));
   return warnings.empty() ? json::object() : json{{"warnings", warnings}};
 }

@@ -4,6 +4,7 @@
 #include <list>
 
 #include "common/api/audit.h"
+#include "common/api/precondition.h"
 #include "common/base/text/json.h"
 #include "common/feature/credential_backups.h"
 #include "common/feature/server_copies.h"
@@ -56,8 +57,11 @@ class ChannelEndpoints {
     if (const auto may = copies_.check_changeable(); !may.ok()) return http::problem(may.error());
     const std::string name = name_in(request);
     const std::lock_guard lock(mutex_);
+    if (const auto same = check_expected(request); !same.ok()) return http::problem(same.error());
+    json given = parse_json(request.body);
+    if (given.is_object()) given.erase("expected");
     const char* const action = store_.settings(name).ok() ? "changed" : "added";
-    const Result<void> done = store_.put(name, parse_json(request.body));
+    const Result<void> done = store_.put(name, given);
     if (!done.ok()) return http::problem(done.error());
     apply();
     feature::update_backups_soon(context_);
@@ -69,6 +73,7 @@ class ChannelEndpoints {
   http::Response remove(const http::Request& request) {
     if (const auto may = copies_.check_changeable(); !may.ok()) return http::problem(may.error());
     const std::lock_guard lock(mutex_);
+    if (const auto same = check_expected(request); !same.ok()) return http::problem(same.error());
     const Result<void> done = store_.remove(name_in(request));
     if (!done.ok()) return http::problem(done.error());
     apply();
@@ -117,6 +122,13 @@ class ChannelEndpoints {
   }
   static std::string line_of(const json& value) {
     return value.dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
+  }
+
+  Result<void> check_expected(const http::Request& request) const {
+    api::Body body(request);
+    const std::string name = name_in(request);
+    const Result<json> present = store_.settings(name);
+    return api::Precondition(body).check(present.ok() ? *present : json(), "the channel " + name);
   }
 
   void apply() {

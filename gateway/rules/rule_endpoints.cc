@@ -1,7 +1,9 @@
 #include "gateway/rules/rule_endpoints.h"
 
+#include <mutex>
 #include <nlohmann/json.hpp>
 
+#include "common/api/precondition.h"
 #include "common/api/request_body.h"
 #include "common/api/status/replaced_nodes.h"
 #include "common/base/text/text.h"
@@ -18,11 +20,29 @@ using api::Body;
 using fleet::PlanWriter;
 using nlohmann::json;
 
+// Held from the check of a precondition to the write.
+std::mutex rule_edits, silence_edits;
+
 json describe_rule(const fleet::Plan::ScopedRule& row) {
   return {{"condition", row.rule.condition},
           {"scope", row.scope},
           {"notify", row.notify},
           {"switch", row.rule.output}};
+}
+
+Result<void> check_expected_rule(const api::Precondition& expected, const PlanWriter& plan,
+                                 const std::string& name) {
+  DUNLIN_ASSIGN(const auto present, fleet::find_rule(plan.tables, name));
+  return expected.check(present ? describe_rule(*present) : json(), "the rule " + name);
+}
+
+http::Response get_rule(SharedTables& tables, const http::Request& request) {
+  const std::string name = name_in_path(request);
+  const auto rule = fleet::find_rule(tables, name);
+  if (!rule.ok()) return http::problem(rule.error());
+  if (!*rule) return http::problem(Error{Errc::not_found, "no rule is called " + name});
+  return {.body =
+              describe_rule(**rule).dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
 }
 
 Result<void> check_query_rule(query::Reader& reader, const fleet::Plan::ScopedRule& row) {
@@ -46,6 +66,7 @@ Result<json> put_rule(const Context& context, const PlanWriter& plan,
                                body.get<std::string>("switch", "")},
                               body.scope(),
                               body.get<std::string>("notify", "")};
+  const api::Precondition expected(body);
   body.require(api::is_name_in_plan(row.rule.name),
                "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
   DUNLIN_TRY(body.check());
@@ -59,12 +80,17 @@ Result<json> put_rule(const Context& context, const PlanWriter& plan,
             "the limit into the condition"};
   if (!row.rule.output.empty())
     DUNLIN_TRY(check_supported(context, {row.scope}, "rules that switch an output"));
+  const std::lock_guard lock(rule_edits);
+  DUNLIN_TRY(check_expected_rule(expected, plan, row.rule.name));
   DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
   return json{{"condition", row.rule.condition},
               {"replaced", before ? describe_rule(*before) : json()}};
 }
 
 Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const std::lock_guard lock(rule_edits);
+  DUNLIN_TRY(check_expected_rule(api::Precondition(body), plan, name_in_path(request)));
   DUNLIN_ASSIGN(const fleet::Plan::ScopedRule before, plan.remove_rule(name_in_path(request)));
   return json{{"removed", describe_rule(before)}};
 }
@@ -110,6 +136,19 @@ Result<std::size_t> end_renamed(Context& context, const PlanWriter& plan,
   return ended;
 }
 
+// Describes the silence in force that one with this selection would replace, or returns null.
+Result<json> present_silence(Context& context, const rules::Silence& selection, UtcMicros now) {
+  DUNLIN_ASSIGN(const auto all, fleet::read_silences(context.config().database.data_dir));
+  json present;
+  for (const rules::Silence& each : all) {
+    if (!each.acknowledges && each.until > now && each.rule == selection.rule &&
+        each.device == selection.device &&
+        context.find<Alerts>()->present_tags_of(each) == selection.tags)
+      present = {{"expires", each.until}, {"reason", each.reason}, {"by", each.requested_by}};
+  }
+  return present;
+}
+
 Result<json> post_silence(Context& context, const PlanWriter& plan, const http::Request& request) {
   Body body(request);
   rules::Silence silence = selection_in(body, api::replacements_of(context.log_path()));
@@ -120,7 +159,14 @@ Result<json> post_silence(Context& context, const PlanWriter& plan, const http::
     silence.until = plan.now + body.seconds("seconds", 0, 366 * 24 * 3600).count();
     body.require(silence.until > plan.now, "say in \"seconds\" how long the silence lasts");
   }
+  const api::Precondition expected(body);
+  body.require(!silence.acknowledges || !expected.is_given(), "only a silence takes \"expected\"");
   DUNLIN_TRY(body.check());
+  const std::lock_guard lock(silence_edits);
+  if (expected.is_given()) {
+    DUNLIN_ASSIGN(const json present, present_silence(context, silence, plan.now));
+    DUNLIN_TRY(expected.check(present, "the silence"));
+  }
   DUNLIN_TRY(end_renamed(context, plan, silence, true));
   DUNLIN_TRY(plan.put_silence(silence));
   return silence.acknowledges ? json::object() : json{{"expires", silence.until}};
@@ -141,6 +187,8 @@ Result<json> end_silences(Context& context, const PlanWriter& plan, const http::
 }  // namespace
 
 void add_rule_endpoints(Context& context) {
+  context.route("GET", "/v1/rules/*", Permission::read,
+                std::bind_front(get_rule, std::ref(*context.tables())));
   add_plan_route(context, "PUT", "/v1/rules/*", std::bind_front(put_rule, std::cref(context)));
   add_plan_route(context, "DELETE", "/v1/rules/*", delete_rule);
   for (const char* const path : {"/v1/silences", "/v1/acknowledgements"})

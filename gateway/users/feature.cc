@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/auth/credential_endpoints.h"
+#include "common/api/precondition.h"
 #include "common/base/data_files.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text/json.h"
@@ -186,12 +187,17 @@ class UserEndpoints : api::CredentialEndpoints {
                                      password = optional_text(body, "password");
     const std::string name = lower(name_in(request));
     const auto labels = body.has("labels") ? std::optional(labels_in(body)) : std::nullopt;
+    const api::Precondition expected(body);
     body.require(role || password || labels, "give a new role, a new password or new labels");
     body.require(!role || *role == rights.role || !is_own(rights, name),
                  "only another administrator can change your own role");
     body.require(!password || !is_own(rights, name),
                  "changing your own password needs the old one; use POST /v1/password");
     DUNLIN_TRY(body.check());
+    nlohmann::json present;
+    if (const std::optional<Account> account = accounts_.find(name))
+      present = {{"role", account->role}, {"labels", account->labels}};
+    DUNLIN_TRY(expected.check(present, "the user " + name));
     return change(request, rights, name, {role, password, labels});
   }
 
