@@ -20,7 +20,10 @@ export interface Field {
 }
 // With `readOnly`, the node refuses a statement that writes. `range` gives :from and :to, in ms.
 // A `saved` query keeps its meaning where the node would refuse a new one as ambiguous.
-interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean; saved?: boolean; range?: number[] }
+// Buckets that name no zone get `zone`, also those of a new view.
+interface Options {
+  limit?: number; signal?: AbortSignal; readOnly?: boolean; saved?: boolean; range?: number[]; zone?: string;
+}
 
 // An error response of the node.
 export class Refusal extends Error {
@@ -117,11 +120,11 @@ export const records = <Record>({ columns, rows }: Rows) => rows.map(row =>
 
 // Runs a statement. The caller must tell the user if the answer is `truncated`.
 export function anySql<Row = Value[]>(text: string, params: Value[] = [], options: Options = {}) {
-  const { limit = 10_000, signal, readOnly, saved, range = [] } = options;
+  const { limit = 10_000, signal, readOnly, saved, range = [], zone } = options;
   const [from, to] = range.map(time => Math.round(time) * 1000);
   const path = `v1/sql?limit=${limit}${readOnly ? "&write=false" : ""}${saved ? "&saved=true" : ""}`;
-  return request<Rows<Row> & { changed?: number; completeness?: { note: string } }>(
-    "POST", path, JSON.stringify({ sql: text, params, from, to }), signal);
+  return request<Rows<Row> & { changed?: number; entry?: number; completeness?: { note: string } }>(
+    "POST", path, JSON.stringify({ sql: text, params, from, to, timezone: zone }), signal);
 }
 
 // Runs a statement, and throws if the node left out rows.

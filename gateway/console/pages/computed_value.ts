@@ -34,15 +34,18 @@ function freeName(title: string, catalog: Catalog) {
   return name;
 }
 
+// A new or edited query gets local days. One that is saved already keeps the days that it has.
+const zoneFor = (query: string, saved?: Start) => (bare(query) === bare(saved?.sql ?? "") ? "" : localZone());
+
 // Saves a formula or a view in place of `former`. Without either, only removes that.
 async function replace(name: string, former: Start | undefined, { formula, sql: query }: Start,
   timezone = localZone()) {
   const path = `v1/formulas/${name}`, drop = `DROP VIEW IF EXISTS ${quoted(name)};`;
-  if (query) await sql(`${drop} CREATE VIEW ${quoted(name)} AS\n${bare(query)}`);
+  if (query) await anySql(`${drop} CREATE VIEW ${quoted(name)} AS\n${bare(query)}`, [], { zone: timezone });
   else if (former?.sql) await sql(drop);
   if (formula) {
     await send("PUT", path, { formula, timezone }).catch(async error => {
-      if (former?.sql) await replace(name, undefined, former);
+      if (former?.sql) await replace(name, undefined, former, "");
       throw error;
     });
   } else if (former?.formula) {
@@ -56,10 +59,10 @@ const valueIn = (form: FormulaForm): Start =>
 const windowOf = (period?: string) => new TimeWindow(new URLSearchParams({ span: String(spanFor(period)) }));
 
 // Returns the recent rows of a query. CREATE VIEW accepts any query, so this is also its test.
-async function recentOfQuery(query: string, signal?: AbortSignal) {
+async function recentOfQuery(query: string, zone: string, signal?: AbortSignal) {
   const window = windowOf();
   const rows = await queryRows(`SELECT * FROM (\n${bare(query)}\n) WHERE time BETWEEN :from AND :to`,
-    true, window, signal).catch((error: Refusal) => {
+    true, window, signal, false, zone).catch((error: Refusal) => {
     const lacksTime = error.reason === "no_such_column" && error.missing === "time";
     throw lacksTime ? new Error("The query needs a column called time.") : error;
   });
@@ -80,7 +83,7 @@ async function recentOfFormula(formula: string, signal?: AbortSignal) {
 }
 
 // Shows the recent values of a form as a chart, once the user has paused.
-function previewOf(form: FormulaForm) {
+function previewOf(form: FormulaForm, edited?: Start) {
   const result = new SqlResult("Preview"), message = h("p", { role: "status" });
   const element = h("div", { class: "computed-preview" }, result.element, message);
   let test = new AbortController(), timer = 0;
@@ -88,8 +91,8 @@ function previewOf(form: FormulaForm) {
   async function run({ signal }: AbortController) {
     try {
       const { formula, sql: query } = valueIn(form);
-      const { rows, window, reads } =
-        await (query ? recentOfQuery(query, signal) : recentOfFormula(formula!, signal));
+      const { rows, window, reads } = await (query
+        ? recentOfQuery(query, zoneFor(query, edited), signal) : recentOfFormula(formula!, signal));
       if (signal.aborted) return;
       result.show(rows, true, window.range, reads);
       fill(message, muted(window.text));
@@ -134,7 +137,7 @@ async function askToRemove(view: View, onRemoved: () => void) {
       for (const each of values) await describeAs(each, { label: null, unit: null, kind: null });
       onRemoved();
       notify(`${title} is removed.`, async () => {
-        await replace(name, undefined, view);
+        await replace(name, undefined, view, view.sql ? "" : undefined);
         for (const each of values) {
           const { label = null, unit, kind = null } = each;
           await describeAs(each, { label, unit: unit || null, kind: view.sql ? kind : null });
@@ -153,7 +156,7 @@ async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
   // The usual forms have no control for the zone, so it stays as it is.
   const [, formula = edited?.formula, zone] = /^(.*) in (\S+)$/.exec(edited?.formula ?? "") ?? [];
   const form = new FormulaForm(catalog, { formula, sql: edited?.sql });
-  const preview = previewOf(form), [former, ...further] = valuesOf(edited);
+  const preview = previewOf(form, edited), [former, ...further] = valuesOf(edited);
   const title = h("input", { value: edited && titleOf(edited), required: true, pattern: ".*\\S.*",
     maxlength: 80, placeholder: "House load", autocomplete: "off" });
   const unit = h("input",
@@ -171,9 +174,10 @@ async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
     if ([...all.values()].some(each => each !== edited && titleOf(each) === label)) {
       throw new Error("Another computed value has this name.");
     }
-    if (value.sql) await recentOfQuery(value.sql);
+    const timezone = value.sql ? zoneFor(value.sql, edited) : zone;
+    if (value.sql) await recentOfQuery(value.sql, timezone);
     const chosen = name || freeName(label, catalog);
-    await replace(chosen, saved, value, zone);
+    await replace(chosen, saved, value, timezone);
     [name, saved] = [chosen, value];
     // Several values keep the names of their columns.
     const values = valuesOf((await views(true)).get(name));

@@ -1,14 +1,16 @@
 // SQL: an editor with the names of streams and tables beside it, and the result.
-import { Refusal, Rows, quoted, send, session, streams, tables } from "../api";
+import { Refusal, Rows, quoted, send, session, sql, streams, tables } from "../api";
 import { ask } from "../dialog";
 import { button, fill, h, muted, table, toggle, update } from "../dom";
 import { downloadCsv } from "../download";
 import { DAY, SECOND, count, number, withLocalTimes } from "../format";
-import { usesRange } from "../formula";
+import { localZone, usesRange } from "../formula";
 import { Page } from "../page";
 import { Range } from "../series";
 import { views } from "../views";
 import { pin } from "./pin";
+import { sentence } from "./rule_preview";
+import { saveView } from "./save_view";
 import { SqlResult, queryRows } from "./sql_result";
 import { BUILT_IN } from "./tables";
 import { TimeWindow } from "./time_window";
@@ -67,7 +69,7 @@ class Result {
     this.rows.clear();
   }
 
-  // Without a `query`, as after RETURNING, there is nothing to pin or to download.
+  // Without a `query`, as after RETURNING, there is nothing to pin, save or download.
   show(query: string, result: Rows, range?: Range) {
     const choice = (name: string, asChart: boolean) => toggle(name, this.asChart === asChart, () => {
       this.asChart = asChart;
@@ -78,6 +80,7 @@ class Result {
       h("div", { class: "row" },
         query && session.may_write &&
           button("Pin", () => pin({ kind: this.asChart ? "sql-chart" : "sql", title: "", query })),
+        query && session.may_write && button("Save as a view", () => saveView(query)),
         query && button("Download CSV", () => downloadCsv("query", { sql: query,
           ...range && { from: Math.round(range[0]) * 1000, to: Math.round(range[1]) * 1000 } }))));
     this.rows.show(result, this.asChart, range);
@@ -107,13 +110,14 @@ export function query(page: Page) {
 
   function fail(error: Error) {
     result.clear();
-    update(outcome, h("span", { class: "error" }, error.message));
+    update(outcome, h("span", { class: "error" }, sentence(error.message)));
   }
 
   // A write runs dry first, so that the user can confirm what it changes.
   async function write(text: string) {
+    const body = { sql: text, timezone: localZone() };
     const preview = /^\s*consensus\b/i.test(text) ? undefined
-      : await send<Written>("POST", "v1/sql?dry_run=true", { sql: text });
+      : await send<Written>("POST", "v1/sql?dry_run=true", body);
     if (page.signal.aborted) return;
     update(outcome);
     ask({
@@ -122,7 +126,7 @@ export function query(page: Page) {
       async submit() {
         // The dialog has shown the warning of a rename that may change alerts.
         const path = preview?.correction?.warning ? "v1/sql?confirm=true" : "v1/sql";
-        const written = await send<Written>("POST", path, { sql: text });
+        const written = await send<Written>("POST", path, body);
         update(outcome, `${changesOf(written)} changed`);
         if (written.columns?.length) result.show("", written as Rows);
       },
@@ -168,7 +172,10 @@ export function query(page: Page) {
 
   const catalog = page.task(async () => {
     const allStreams = [...await streams()], allTables = [...await tables()];
-    const allViews = [...(await views()).values()];
+    const computed = await views(), allViews = [...computed.values()];
+    const { rows: saved } = await sql<[string]>(
+      "SELECT name FROM temp.sqlite_schema WHERE type = 'view' AND name <> 'nodes' ORDER BY name");
+    const otherViews = saved.flat().filter(name => !computed.has(name));
     const shared = new Set(allTables.map(([name]) => name.toLowerCase()));
     const tableOf = (name: string) =>
       (TAKEN.test(name) || shared.has(name.toLowerCase()) ? `stream_${name}` : name);
@@ -184,6 +191,8 @@ export function query(page: Page) {
         [{ name: "time" }, { name: "device" }, ...fields.map(columnOf(tableOf(name)))])),
       allViews.length > 0 && h("h2", {}, "Computed values"),
       allViews.map(({ name, columns }) => entry(name, [{ name: "time" }, ...columns])),
+      otherViews.length > 0 && h("h2", {}, "Views"),
+      otherViews.map(name => entry(name, [])),
       allTables.length > 0 && h("h2", {}, "Tables"),
       allTables.map(([name, columns]) => entry(name, BUILT_IN.includes(name) ? [] : columns)),
       h("h2", {}, "Examples"),

@@ -3,13 +3,15 @@
 import { Column, quoted, sql } from "../api";
 import { ask, field } from "../dialog";
 import { button, h, muted } from "../dom";
+import { withoutNoise } from "../format";
 import { ambiguityOf, numberProblem, numeral } from "../numbers";
+import { sentence } from "./rule_preview";
 
 // Converts an SQL literal to the text that the editor shows. NULL becomes an empty text.
 export function textOf(literal: string) {
   if (literal === "NULL") return "";
   if (literal.startsWith("'")) return literal.slice(1, -1).replaceAll("''", "'");
-  return /^-?\d\.\d{16,}e/.test(literal) ? String(Number(literal)) : literal;
+  return /^-?\d+\.\d{2,}/.test(literal) ? String(withoutNoise(Number(literal))) : literal;
 }
 
 const inQuotes = (text: string) => `'${text.replaceAll("'", "''")}'`;
@@ -37,12 +39,14 @@ export function editRow(table: string, columns: Column[], row?: string[]) {
     .map(each => `${each.name} = ${each.before}`).join(" AND ");
 
   async function write(statement: string) {
-    if ((await sql(statement)).changed) return;
+    const { changed } = await sql(statement).catch(error => Promise.reject(new Error(sentence(error.message))));
+    if (changed) return;
     throw new Error("Nothing was saved. Somebody has changed the row meanwhile, or the way " +
       "in which the column merges keeps the old value. Open the row again.");
   }
 
-  // Writes only the edited columns, and only if nobody else has changed them meanwhile.
+  // Writes only the edited columns, and only if nobody else has changed them meanwhile. So a number
+  // that shows rounded keeps all its digits.
   async function submit() {
     const edited = fields.filter(each => each.input.value !== each.shown);
     if (!edited.length) return;

@@ -3,8 +3,8 @@ import { Rows, Value, anySql } from "../api";
 import { Chart, Line } from "../chart";
 import { button, fill, h, muted, table, update } from "../dom";
 import { members } from "../fleet";
-import { moment, number } from "../format";
-import { usesRange } from "../formula";
+import { moment, number, withoutNoise } from "../format";
+import { localZone, usesRange } from "../formula";
 import { sourceName } from "../metadata";
 import { Point, Range, bucketFor } from "../series";
 import { inOrder } from "../tags";
@@ -16,10 +16,28 @@ const ROWS_SHOWN = 500, POINTS_SHOWN = 1000;
 const isTime = ({ columns, types }: Rows, at: number) =>
   types?.[at] === "time" || /(^|_)time$|^(min|max)\(time\)$/.test(columns[at]);
 
-// Shows the start of a local bucket in its own zone, so that a day keeps its date in any browser.
+// Returns the time of a text such as 2027-01, 2027-01-09 or 2027-01-09T10:30Z, or else NaN. A text
+// without an offset counts as local, so that the axis shows it as it is written, in any zone.
+function timeOfText(text: string) {
+  const parts = /^(\d{4}-\d\d)(?:-(\d\d)(?:[T ](\d\d)(:\d\d(?::\d\d(?:\.\d+)?)?)?(Z|[+-]\d\d:\d\d)?)?)?$/.exec(text);
+  if (!parts) return NaN;
+  const [, month, day = "01", hour = "00", rest = ":00", offset = ""] = parts;
+  return Date.parse(`${month}-${day}T${hour}${rest}${offset}`);
+}
+
+// Returns the column along which a chart runs, or -1. Times come before dates that are texts.
+function axisIn(result: Rows) {
+  const { columns, rows } = result, times = columns.findIndex((_, at) => isTime(result, at));
+  const hasDates = (at: number) => rows.some(row => row[at] !== null) &&
+    rows.every(({ [at]: value }) => value === null || (typeof value === "string" && !isNaN(timeOfText(value))));
+  return times >= 0 ? times : [...columns.keys()].find(hasDates) ?? -1;
+}
+
+// Shows the start of a bucket in its own zone, so that a day keeps its date in any browser.
 function timeText(time: number, timeZone?: string | null) {
   try {
-    if (timeZone) return `${new Date(time).toLocaleString("sv", { timeZone })} ${timeZone}`;
+    const own = timeZone && new Date(time).toLocaleString("sv", { timeZone });
+    if (own) return own === moment(time) ? moment(time, time % 1000 !== 0) : `${own} ${timeZone}`;
   } catch {
     // The browser does not know all of the node's zones.
   }
@@ -28,21 +46,24 @@ function timeText(time: number, timeZone?: string | null) {
 
 function cell(value: Value, result: Rows, at: number) {
   if (value === null) return muted("NULL");
-  const time = isTime(result, at) && typeof value === "number" && value > 1e14;
-  return time ? timeText(value / 1000, result.zones?.[at]) : String(value);
+  if (typeof value !== "number") return String(value);
+  if (isTime(result, at) && value > 1e14) return timeText(value / 1000, result.zones?.[at]);
+  const shown = withoutNoise(value);
+  return shown === value ? String(value) : h("span", { title: String(value) }, String(shown));
 }
 
-// Runs a query that only reads. If it has :from or :to, they get the range of `window`.
+// Runs a query that only reads. If it has :from or :to, they get the range of `window`. Its buckets
+// are local, like those of charts.
 export const queryRows = (query: string, forChart: boolean, window: TimeWindow, signal?: AbortSignal,
-  saved = false) =>
-  anySql(query, [], { signal, readOnly: true, saved, limit: forChart ? 100_000 : undefined,
+  saved = false, zone = localZone()) =>
+  anySql(query, [], { signal, readOnly: true, saved, zone, limit: forChart ? 100_000 : undefined,
     range: usesRange(query) ? window.range : undefined });
 
 // Turns a query's result into chart lines: one for each numeric column and each distinct
 // combination of values in the text columns. The unit is that of all these columns, or "". A line of
 // a sensor in `streams` has its name.
 function linesOf(result: Rows, streams: string[]) {
-  const { columns, rows, units } = result, at = columns.findIndex((_, index) => isTime(result, index));
+  const { columns, rows, units } = result, at = axisIn(result);
   const skipped = ["epoch", "seq", "row", columns.includes("device") && "node"];
   const used = [...columns.keys()]
     .filter(index => index !== at && !skipped.includes(columns[index]));
@@ -64,17 +85,18 @@ function linesOf(result: Rows, streams: string[]) {
   for (const name of given.values()) uses.set(name, (uses.get(name) ?? 0) + 1);
   const lines = new Map<string, Line>();
   for (const row of rows) {
-    const time = row[at], texts = textsOf(row), sensor = given.get(texts.join());
+    const when = row[at], texts = textsOf(row), sensor = given.get(texts.join());
+    const time = typeof when === "string" ? timeOfText(when)
+      : typeof when === "number" ? Math.floor(when / 1000) : NaN;
     const words = sensor ? [sensor, ...(uses.get(sensor)! > 1 ? texts : [])] : texts;
     for (const index of numeric) {
       const mean = row[index];
       const name = [...words, ...(words.length && numeric.length === 1 ? [] : [columns[index]])].join(" · ");
-      if (typeof time !== "number" || typeof mean !== "number") continue;
+      if (isNaN(time) || typeof mean !== "number") continue;
       if (!lines.has(name)) {
         lines.set(name, { name, points: [], field: { name: columns[index], unit: units?.[index] ?? "" } });
       }
-      lines.get(name)!.points
-        .push({ time: Math.floor(time / 1000), count: 1, mean, min: mean, max: mean });
+      lines.get(name)!.points.push({ time, count: 1, mean, min: mean, max: mean });
     }
   }
   const all = new Set(numeric.map(index => units?.[index] ?? ""));
@@ -83,6 +105,7 @@ function linesOf(result: Rows, streams: string[]) {
       .map(line => ({ ...line, points: line.points.sort((a, b) => a.time - b.time) })),
     unit: all.size === 1 ? [...all][0] : "",
     hasTime: at >= 0,
+    hasDates: rows.some(row => typeof row[at] === "string"),
   };
 }
 
@@ -128,7 +151,7 @@ export class SqlResult {
     if (!found?.lines.length && !(found?.hasTime && range)) {
       if (this.chart) this.clear();
       return update(this.element,
-        asChart && muted("A chart needs a column of times, and one with numbers."),
+        asChart && muted("A chart needs a column of times or dates, and one with numbers."),
         table(this.label, columns, rows.slice(0, ROWS_SHOWN)
           .map(row => row.map((value, index) => cell(value, result, index)))),
         rows.length > ROWS_SHOWN &&
@@ -143,7 +166,9 @@ export class SqlResult {
     }
     this.chart.field.unit = found!.unit;
     this.lines = found!.lines;
-    this.range = range;
+    // The first day or month may begin before the range.
+    this.range = range && found!.hasDates
+      ? [this.lines.reduce((first, { points }) => Math.min(first, points[0].time), range[0]), range[1]] : range;
     this.zoomTo(this.zoom);
   }
 
