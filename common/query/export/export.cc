@@ -77,13 +77,8 @@ Result<std::vector<Field>> export_columns(Snapshot& snapshot, const Catalog::Str
   return columns;
 }
 
-// Rounds to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
 Value rounded(Value value) {
-  char text[32];
-  if (double* const real = std::get_if<double>(&value); real != nullptr && std::abs(*real) < 1e9) {
-    const auto end = std::to_chars(text, std::end(text), *real, std::chars_format::general, 13);
-    std::from_chars(text, end.ptr, *real);
-  }
+  if (double* const real = std::get_if<double>(&value)) *real = without_noise(*real);
   return value;
 }
 
@@ -604,7 +599,8 @@ Result<void> ExportPage::add_view_rows(Reader& reader, const View& view) {
     reading.tags = row.tags;
     std::erase_if(reading.tags, [](const auto& tag) { return tag.first == "device"; });
     for (std::size_t i = 0; i < row.fields.size(); ++i) {
-      if (row.fields[i].index() != 0) reading.fields.emplace_back(view.fields[i], row.fields[i]);
+      if (row.fields[i].index() != 0)
+        reading.fields.emplace_back(view.fields[i], rounded(row.fields[i]));
     }
     text += format->line(reading);
     rows += 1;

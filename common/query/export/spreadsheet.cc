@@ -40,42 +40,60 @@ Result<std::optional<TimeZone>> zone_in(const json& request) {
   return std::optional(zone);
 }
 
-// Writes a number without an exponent, with at least `digits` significant digits and at least
-// `places` decimals, unless those are zeros.
-std::string decimal_text(double number, int digits, int places) {
-  if (!std::isfinite(number) || std::abs(number) >= 1e15 ||
-      (number != 0 && std::abs(number) < 1e-9 && digits > 6))
+// Writes all digits of a number, and an exponent only if the number is huge or tiny.
+std::string decimal_text(double number) {
+  if (number == 0) return "0";
+  if (!std::isfinite(number) || std::abs(number) >= 1e15 || std::abs(number) < 1e-12)
     return plain_text(number);
-  const int whole =
-      number == 0 ? 1 : static_cast<int>(std::floor(std::log10(std::abs(number)))) + 1;
   char text[64];
-  std::snprintf(text, sizeof text, "%.*f", std::clamp(std::max(digits - whole, places), 0, 12),
-                number);
-  std::string out = text;
-  if (out.find('.') != out.npos) out.erase(out.find_last_not_of('0') + 1);
-  if (out.ends_with('.')) out.pop_back();
-  return out == "-0" ? "0" : out;
+  return {text, std::to_chars(text, std::end(text), number, std::chars_format::fixed).ptr};
 }
 
-int decimals_in(const Value& value) {
-  const std::string text = decimal_text(Datum::of(value).as_number().value_or(0), 12, 0);
-  return static_cast<int>(text.size() - std::min(text.find('.'), text.size() - 1) - 1);
+// Returns the digits before the point. The result is 0 for 0.5, and -1 for 0.05.
+int whole_digits(double number) {
+  if (number == 0 || !std::isfinite(number)) return 1;
+  return static_cast<int>(std::floor(std::log10(std::abs(number)))) + 1;
+}
+
+double with_digits(double number, int digits) {
+  char text[32];
+  std::from_chars(
+      text, std::to_chars(text, std::end(text), number, std::chars_format::general, digits).ptr,
+      number);
+  return number;
+}
+
+// Returns how many decimals a reading has. One that came as a float has only those of the float.
+int decimals_in(double reading) {
+  const bool was_float = std::abs(reading) < 1e6 &&
+                         static_cast<double>(static_cast<float>(reading)) == reading &&
+                         with_digits(reading, 12) != reading;
+  const double clean = was_float ? with_digits(reading, 7) : without_noise(reading);
+  char text[32];
+  const char* const end =
+      std::to_chars(text, std::end(text), std::abs(clean), std::chars_format::scientific).ptr;
+  // The text is like 5e+00 or 2.14e+01.
+  const auto length = static_cast<int>(std::string_view(text, end).find('e'));
+  return std::max(0, std::max(1, length - 1) - whole_digits(clean));
 }
 
 // One field of one sensor.
 struct SheetColumn {
   std::string stream, device, node, field, aggregate, every;
   Tags tags;
-  int decimals = 0;  // the most that its readings have
+  int decimals = 0;    // the most that its readings have
+  double largest = 0;  // among its readings, without the sign
   std::map<UtcMicros, Value> values = {};
   std::string sensor = {}, quantity = {}, unit = {};
 
-  // A mean gets one decimal more than its readings, and readings stay as they are.
+  // Readings stay as they are. All else gets one decimal more than they have, or a few digits.
   std::string text_of(double number) const {
     if (aggregate == "first" || aggregate == "last" || aggregate == "min" || aggregate == "max")
-      return decimal_text(number, 12, 0);
+      return decimal_text(without_noise(number));
+    if (std::abs(number) < 1e-12 && largest > 1e-3) return "0";  // as 0.1 + 0.2 - 0.3 should be
     const bool adds_up = aggregate == "sum" || aggregate == "increase" || aggregate == "integral";
-    return decimal_text(number, adds_up ? 6 : 4, decimals < 6 ? decimals + 1 : adds_up ? 2 : 0);
+    const int digits = std::clamp(whole_digits(number) + decimals + 1, adds_up ? 6 : 4, 17);
+    return decimal_text(without_noise(with_digits(number, digits)));
   }
 };
 
@@ -195,8 +213,11 @@ class WideExport {
                   {}};
         DUNLIN_ASSIGN(column.tags, tags_from_json(key[1]));
       }
-      column.decimals = std::max(
-          {column.decimals, decimals_in(row[Of::values + 1]), decimals_in(row[Of::values + 2])});
+      for (const std::size_t extreme : {Of::values + 1, Of::values + 2}) {
+        const double reading = Datum::of(row[extreme]).as_number().value_or(0);
+        column.decimals = std::max(column.decimals, decimals_in(reading));
+        column.largest = std::max(column.largest, std::abs(reading));
+      }
       column.values[std::get<std::int64_t>(row[Of::time])] = std::move(row[Of::values]);
     }
     for (auto& [key, column] : found) columns_.push_back(std::move(column));
@@ -295,6 +316,13 @@ class WideExport {
 
 }  // namespace
 
+double without_noise(double number) {
+  if (!(std::abs(number) < 1e9) || with_digits(number, 12) == number) return number;
+  // A difference of large numbers has noise in more digits, such as 8.199999999953434.
+  const double brief = with_digits(number, 7);
+  return brief == with_digits(number, 11) ? brief : with_digits(number, 13);
+}
+
 Result<CsvDialect> dialect_in(const json& request) {
   const std::string decimal = request.value("decimal", ".");
   const std::string delimiter = request.value("delimiter", decimal == "," ? ";" : ",");
@@ -348,8 +376,8 @@ Result<Spreadsheet> export_query(Reader& reader, const json& request) try {
       const auto* const real = std::get_if<double>(&row[i]);
       if (zones[i] && whole != nullptr && !is_open_end(*whole)) {
         out.text += csv_time(*whole, zones[i]);
-      } else if (real != nullptr && std::abs(*real) >= 1e-4) {
-        dialect.append_number(out.text, decimal_text(*real, 13, 0));
+      } else if (real != nullptr) {
+        dialect.append_number(out.text, decimal_text(without_noise(*real)));
       } else {
         dialect.append(out.text, view_of(row[i]));
       }

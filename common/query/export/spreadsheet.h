@@ -13,6 +13,10 @@ struct Spreadsheet {
   std::int64_t rows = 0;
 };
 
+// Removes what arithmetic on doubles adds to a number, so that 8.200000000000003 becomes 8.2.
+// Numbers of up to 12 digits stay as they are, and so do all from a billion on.
+double without_noise(double number);
+
 // Reads the members `delimiter` and `decimal`. May throw json::exception.
 Result<CsvDialect> dialect_in(const nlohmann::json& request);
 
