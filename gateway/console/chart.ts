@@ -2,8 +2,8 @@
 import Dygraph from "dygraphs";
 import { Field } from "./api";
 import { bandDrawing } from "./band";
-import { fill, h, muted, update } from "./dom";
-import { Drawing, LINES_MAX, Line, linesDrawing, swatchesOf } from "./drawing";
+import { button, fill, h, muted, update } from "./dom";
+import { Drawing, Entry, LINES_MAX, Line, linesDrawing, swatchesOf } from "./drawing";
 import { moment, symbol } from "./format";
 import { COLOURS } from "./quantity";
 import { Range, runsOf } from "./series";
@@ -89,9 +89,11 @@ export class Chart {
   readonly element: HTMLElement;
   readonly heading = h("h2");
   readonly buttons = h("div", { class: "chart-buttons" });  // at the end of the caption
+  onFlip?: (id: string) => void;  // the user hides an entry of the legend, or shows it again
   private readonly plot = h("div", { class: "plot", role: "img", tabindex: 0 });
   private readonly legend = h("ul", { class: "legend" });
   private readonly when = h("span", { class: "chart-when", hidden: true });
+  private readonly tooltip = h("ul", { class: "chart-tooltip", hidden: true, "aria-hidden": "true" });
   private readonly hairline = h("div", { class: "chart-cursor", hidden: true });
   private readonly selection = h("div", { class: "selection", hidden: true });
   private readonly unsettled =
@@ -118,7 +120,7 @@ export class Chart {
       this.plot, this.unsettled, this.selection, this.hairline, this.when);
     fill(this.heading, field.name, " ", muted(symbol(field.unit)));
     this.element = h("figure", { class: "card chart" },
-      h("figcaption", {}, this.heading, this.buttons), area, this.legend);
+      h("figcaption", {}, this.heading, this.buttons), area, this.legend, this.tooltip);
     this.plot.setAttribute("aria-label", `Chart of ${field.name}.`);
     for (const type of ["pointermove", "pointerdown"] as const) {
       area.addEventListener(type, event => moveCursor(this.timeAt(this.pixelOf(event)[0]), this));
@@ -170,7 +172,7 @@ export class Chart {
     const file = rows.length ? rows : [[new Date(range[0]), ...lines.map(() => null)]];
     const paint = (event: { seriesIndex: number; drawingContext: CanvasRenderingContext2D;
       dygraph: Dygraph }) => event.seriesIndex === 0 && drawing.paint?.({
-      context: event.drawingContext, colour,
+      context: event.drawingContext, colour, stressed: this.stressed,
       x: time => event.dygraph.toDomXCoord(time), y: value => event.dygraph.toDomYCoord(value),
     });
     const stressed = lines.findIndex(line => line.name === this.stressed);
@@ -223,26 +225,45 @@ export class Chart {
   // Shows the values under the cursor in the legend, or else the last values.
   showCursor() {
     if (!this.graph) return;
-    const { range: [from, to], legend, when } = this.drawing!;
+    const { range: [from, to], legend, when, tooltip } = this.drawing!;
     const time = cursor !== undefined && cursor >= from && cursor <= to ? cursor : undefined;
     this.hairline.hidden = time === undefined;
     this.when.hidden = time === undefined || (pointed !== this && !when);
+    this.tooltip.hidden = time === undefined || pointed !== this || !tooltip;
+    const entries = legend(time);
     if (time !== undefined) {
-      const left = this.graph.toDomXCoord(time);
+      const left = this.graph.toDomXCoord(time), before = time > (from + to) / 2;
       this.hairline.style.left = this.when.style.left = `${left}px`;
-      this.when.classList.toggle("before", time > (from + to) / 2);
+      this.when.classList.toggle("before", before);
+      if (!this.tooltip.hidden) this.showTooltip(entries, left, before);
       update(this.when, when?.(time) ?? moment(time, to - from < 60_000));
     }
-    // The names stay in place while the values change, so that a click on a name is never lost.
-    const entries = legend(time);
-    const key = JSON.stringify(entries.map(({ name, swatch, href }) => [name, swatch, href]));
+    this.showLegend(entries);
+  }
+
+  private showTooltip(entries: Entry[], left: number, before: boolean) {
+    const { offsetLeft, offsetTop } = this.plot.parentElement!;
+    Object.assign(this.tooltip.style, { left: `${offsetLeft + left}px`, top: `${offsetTop}px` });
+    this.tooltip.classList.toggle("before", before);
+    update(this.tooltip, entries.filter(each => !each.hidden).map(({ name, swatch, value }) =>
+      h("li", {}, h("i", { class: `swatch ${swatch}` }), h("span", {}, name), h("b", {}, value))));
+  }
+
+  // The names stay in place while the values change, so that a click on a name is never lost.
+  private showLegend(entries: Entry[]) {
+    const key = JSON.stringify(entries.map(each => ({ ...each, value: "" })));
     if (key !== this.legendKey) {
-      fill(this.legend, entries.map(({ name, swatch, href }) =>
-        h("li", {
-          onmouseenter: () => this.stress(name), onmouseleave: () => this.stress(),
-          onfocusin: () => this.stress(name), onfocusout: () => this.stress(),
-        }, h("i", { class: `swatch ${swatch}` }),
-          href ? h("a", { href, title: "Show only this series" }, name) : name, " ", h("b"))));
+      fill(this.legend, entries.map(({ name, swatch, href, id, hidden }) => {
+        const mark = h("i", { class: `swatch ${swatch}` });
+        return h("li", {
+          class: hidden && "off",
+          onpointerenter: () => this.stress(name), onpointerleave: () => this.stress(),
+          onfocusin: ({ target }) => target.matches(":focus-visible") && this.stress(name),
+          onfocusout: () => this.stress(),
+        }, id === undefined ? mark : button(mark, () => this.onFlip?.(id), { role: "switch",
+          "aria-checked": String(!hidden), "aria-label": name, title: hidden ? "Show" : "Hide" }),
+        href ? h("a", { href, title: "Show only this series" }, name) : name, " ", h("b"));
+      }));
     }
     this.legendKey = key;
     this.legend.classList.toggle("columns", this.drawing!.lines.length > 6);
@@ -250,11 +271,11 @@ export class Chart {
       .forEach((place, index) => update(place, entries[index].value));
   }
 
-  // Fades all lines but one, or none without a name.
+  // Fades all lines or bars but one, or none without a name.
   private stress(name?: string) {
     this.stressed = name;
-    requestAnimationFrame(() =>
-      this.graph && this.drawing!.lines.length > 1 && this.show(this.drawing!));
+    requestAnimationFrame(() => this.graph &&
+      (this.drawing!.lines.length > 1 || this.drawing!.tooltip) && this.show(this.drawing!));
   }
 
   private placeOverlays() {

@@ -27,9 +27,13 @@ export function aggregates() {
 }
 
 export interface Member { stream: string; field: string }  // the field "" is that of the subject
+// How the user has arranged a chart's bars: "stacked" or "apart", and without the series in `hide`.
+export interface Arrangement { bars?: string; hide?: string[] }
+export const arrangementParams = ({ bars, hide = [] }: Arrangement) =>
+  [...bars ? [["bars", bars]] : [], ...hide.map(id => ["hide", id])];
 // A field of a stream. The `others` share its chart. If their series differ in unit or kind, the
 // chart shows those of one `axis`.
-export interface Subject extends Member { others: Member[]; axis?: string }
+export interface Subject extends Member, Arrangement { others: Member[]; axis?: string }
 export const membersOf = (subject: Subject): Member[] => [subject, ...subject.others]
   .map(({ stream, field }) => ({ stream, field: field || subject.field }));
 // What all charts of Explore share. Selection in series.ts describes the first five members.
@@ -38,8 +42,8 @@ export interface Options {
   aggregate: string; period: string;
 }
 
-// Each `field`, `with` and `axis` belongs to the `stream` before it. `with` names a further stream,
-// and `with_field` its field, if that has another name. Missing names are "".
+// Each `field`, `with`, `axis`, `bars` and `hide` belongs to the `stream` before it. `with` names a
+// further stream, and `with_field` its field, if that has another name. Missing names are "".
 export function subjectsOf(params: URLSearchParams): Subject[] {
   const groups: (Omit<Subject, "field"> & { fields: string[] })[] =
     [{ stream: "", fields: [], others: [] }];
@@ -49,11 +53,13 @@ export function subjectsOf(params: URLSearchParams): Subject[] {
     else if (name === "with") last.others.push({ stream: value, field: "" });
     else if (name === "with_field" && other) other.field = value;
     else if (name === "axis") last.axis = value;
+    else if (name === "bars") last.bars = value;
+    else if (name === "hide") (last.hide ??= []).push(value);
     else if (name === "stream" && !last.stream) last.stream = value;
     else if (name === "stream") groups.push({ stream: value, fields: [], others: [] });
   }
-  return groups.flatMap(({ stream, fields, others, axis }) =>
-    (fields.length ? fields : [""]).map(field => ({ stream, field, others, axis })));
+  return groups.flatMap(({ stream, fields, others, axis, bars, hide }) =>
+    (fields.length ? fields : [""]).map(field => ({ stream, field, others, axis, bars, hide })));
 }
 
 export function optionsOf(params: URLSearchParams): Options {
@@ -69,7 +75,8 @@ export function optionsOf(params: URLSearchParams): Options {
 
 export function paramsOf(subjects: Subject[], options: Options): string[][] {
   const { nodes, labels, where, group, byDevice, aggregate, period } = options;
-  const head = ({ stream, others, axis = "" }: Subject) => [["stream", stream], ["axis", axis],
+  const head = ({ stream, others, axis = "", ...rest }: Subject) => [
+    ["stream", stream], ["axis", axis], ...arrangementParams(rest),
     ...others.flatMap(other => [["with", other.stream], ["with_field", other.field]]),
   ].filter(([, value]) => value);
   const continues = (index: number) =>

@@ -1,4 +1,4 @@
-// What a chart shows: lines, dots or bars. band.ts and timeline.ts have further drawings.
+// What a chart shows: lines or dots. band.ts, bars.ts and timeline.ts have further drawings.
 import { measured, measuredAll } from "./format";
 import { compass } from "./metadata";
 import { COLOURS, Measure, coloursOf } from "./quantity";
@@ -17,9 +17,12 @@ export interface Canvas {
   x: (time: number) => number;
   y: (value: number) => number;
   colour: (name: string) => string;
+  stressed?: string;  // the name of the entry of the legend to which the user points
 }
-// An item of a legend. `swatch` is a class of chart.css.
-export interface Entry { name: string; swatch: string; value: string; href?: string }
+// An item of a legend. `swatch` is a class of chart.css. The user can hide an item with an `id`.
+export interface Entry {
+  name: string; swatch: string; value: string; href?: string; id?: string; hidden?: boolean;
+}
 
 export interface Drawing {
   range: Range;
@@ -30,6 +33,7 @@ export interface Drawing {
   timeTicks?: [time: number, label: string][];  // replace the times of the horizontal axis
   paint?: (canvas: Canvas) => void;
   legend: (time?: number) => Entry[];  // without a time, it has the last values
+  tooltip?: boolean;  // the values of the legend also stand beside the cursor
   when?: (time: number) => string;  // names the time under the cursor
   description: string;  // for screen readers; empty if there is nothing to draw
 }
@@ -37,7 +41,8 @@ export interface Drawing {
 // Returns how many decimals the sensor seems to report, and at least one.
 export function decimalsOf({ min, max }: Point) {
   const decimals = (text: string) => (text.includes("e") ? 30 : text.split(".")[1]?.length ?? 1);
-  return Math.max(decimals(String(min)), decimals(String(max)));
+  // The last digits of a computed value are noise, as in 8.200000000000003.
+  return Math.max(...[min, max].map(value => decimals(String(+value.toPrecision(11)))));
 }
 
 // Returns the range of the vertical axis. It spans at least 15 times the sensor's resolution, so
@@ -78,7 +83,7 @@ export function nearest<Item extends { time: number }>(points: Item[], range: Ra
   return best;
 }
 
-function extremes({ name, points }: Line, unit: string) {
+export function extremes({ name, points }: Line, unit: string) {
   if (!points.length) return `${name}: no readings`;
   const low = points.reduce((least, point) => Math.min(least, point.min), Infinity);
   const high = points.reduce((most, point) => Math.max(most, point.max), -Infinity);
@@ -150,34 +155,5 @@ export function directionsDrawing(lines: Line[], range: Range): Drawing {
     legend: time => entriesOf(lines, lines.map(({ points }) => text(nearest(points, range, time)))),
     description: lines.map(({ name, points }) =>
       `${name}: last ${text(nearest(points, range))}, dots: ${points.length}.`).join(" "),
-  };
-}
-
-// Draws up to COLOURS series as bars side by side. `around` returns the period of a time.
-export function barsDrawing(
-  lines: Line[], [from, to]: Range, unit: string, around: (time: number) => Range,
-): Drawing {
-  const all = lines.flatMap(line => line.points);
-  const low = all.reduce((least, point) => Math.min(least, point.mean), 0);
-  const high = all.reduce((most, point) => Math.max(most, point.mean), 0);
-  const total = (points: Point[]) => points.reduce((sum, point) => sum + point.mean, 0);
-  const totals = measuredAll(lines.map(line => total(line.points)), unit)
-    .map(text => `${text} in all`);
-  const textsAt = (start: number) => measuredAll(
-    lines.map(({ points }) => points.find(each => each.time === start)?.mean ?? NaN), unit);
-  const describe = (line: Line, index: number) =>
-    `${extremes(line, unit)}, bars: ${line.points.length}, ${totals[index]}.`;
-  return {
-    range: [around(from)[0], around(to - 1)[1]], lines: [], scale: [low, high > low ? high : 1],
-    paint: ({ context, x, y, colour }) => swatchesOf(lines).forEach((swatch, index) => {
-      context.fillStyle = colour(`--${swatch}`);
-      for (const { time, mean } of lines[index].points) {
-        const [left, right] = around(time).map(x), width = 0.8 * (right - left) / lines.length;
-        context.fillRect(left + 0.1 * (right - left) + index * width, y(0),
-          Math.max(1, width), y(mean) - y(0) || -1);
-      }
-    }),
-    legend: time => entriesOf(lines, time === undefined ? totals : textsAt(around(time)[0])),
-    description: all.length ? lines.map(describe).join(" ") : "",
   };
 }

@@ -1,6 +1,7 @@
 // A live chart of one field, which loads its own data. Explore and dashboards consist of panels.
 import { Field, session } from "./api";
 import { bandDrawing } from "./band";
+import { addUp, barsDrawing } from "./bars";
 import { ChangeList, Listed } from "./changes";
 import { Chart } from "./chart";
 import {
@@ -8,8 +9,8 @@ import {
   usualAggregate,
 } from "./chart_plan";
 import {
-  Aggregates, Options, Subject, aggregates, mayBeCorrected, membersOf, optionsOf, paramsOf,
-  subjectsOf,
+  Aggregates, Arrangement, Options, Subject, aggregates, mayBeCorrected, membersOf, optionsOf,
+  paramsOf, subjectsOf,
 } from "./chart_query";
 import { Described, Filter, axisOf, disputeWarning, withNames } from "./chart_sources";
 import {
@@ -18,7 +19,7 @@ import {
 import { changesLabels } from "./device_groups";
 import { Child, button, fill, h, muted, toggle, update } from "./dom";
 import {
-  Drawing, LINES_MAX, Limit, Line, barsDrawing, directionsDrawing, linesDrawing, withLimits,
+  Drawing, LINES_MAX, Limit, Line, directionsDrawing, linesDrawing, withLimits,
 } from "./drawing";
 import { askToFetch } from "./fetch";
 import { nameOf } from "./fleet";
@@ -29,7 +30,7 @@ import { rangeText } from "./pages/date_picker";
 import { TimeWindow } from "./pages/time_window";
 import { COLOURS } from "./quantity";
 import { Range, Selection, Series, bucketFor, countSeries, idOf, loadChanges } from "./series";
-import { Condition } from "./tags";
+import { Condition, tagsText } from "./tags";
 import { Swatch, timelineDrawing } from "./timeline";
 
 export interface PanelOptions {
@@ -39,9 +40,12 @@ export interface PanelOptions {
   limits?: Limit[];  // a chart draws them while it shows the values themselves
   onDraw?: () => void;
   onAxis?: (axis: string) => void;  // without it, the panel changes its axis itself
+  onArrange?: (arrangement: Arrangement) => void;  // the user has arranged the bars
 }
-// `filter` selects only this line among those of its stream.
-export interface SourceLine extends Omit<Line, "field">, Described { stream: string; filter: Filter }
+// `filter` selects only this line among those of its stream. `id` names it within its subject.
+export interface SourceLine extends Omit<Line, "field">, Described {
+  stream: string; filter: Filter; id: string;
+}
 // What the points are. The aggregate "" is the mean with its band, and "durations" a timeline.
 // `bucket` is their length in milliseconds, unless `period` names a local period. They cover `range`.
 interface Shown {
@@ -58,6 +62,8 @@ const ROW_BYTES_MAX = 20e6;  // of the rows of a view
 // number of series of each query. `counters` has the longest span over which a field only rose, so
 // a counter stays one when the user zooms into a time in which it stood still.
 const lineCounts = new Map<string, number>(), counters = new Map<string, number>();
+
+const unknownText = ({ stream, name }: Field) => `No stream "${stream}" with a field "${name}" is known here.`;
 
 // The charts of one stream mostly have the same note, so only the first one shows it.
 function hideRepeatedNotes() {
@@ -87,7 +93,12 @@ export class Panel {
   private changes: Listed[] = [];
   private readonly note = h("p", { class: "chart-note" });
   private readonly meaning = h("p", { class: "chart-meaning" });
-  private readonly loading = this.life.task(() => this.load());
+  private readonly loading = this.life.task(() => {
+    const done = this.load();
+    for (const follow of this.waiting.splice(0)) follow(done);
+    return done;
+  });
+  private readonly waiting: ((load: Promise<void>) => void)[] = [];  // for the next load
   private aggregates: Aggregates = new Map();
   private raw = false;
   private stale = false;
@@ -103,6 +114,10 @@ export class Panel {
     this.caches = membersOf(this.subject).map(() => [new Series(), new Series()]);
     this.chart = new Chart({ name: this.subject.field, type: "", unit: "" },
       ([from, to], continued) => window.show(to - from, to, continued));
+    this.chart.onFlip = id => {
+      const { hide = [] } = this.subject;
+      this.rearrange({ hide: hide.includes(id) ? hide.filter(each => each !== id) : [...hide, id] });
+    };
     this.element = this.chart.element;
     this.element.setAttribute("aria-busy", "true");
     this.element.firstElementChild!.after(this.axisButtons);
@@ -115,6 +130,7 @@ export class Panel {
 
   destroy() {
     this.life.leave();
+    for (const follow of this.waiting.splice(0)) follow(Promise.reject(new Error("The chart has changed. Try again.")));
     this.chart.destroy();
     this.note.remove();
     hideRepeatedNotes();
@@ -124,6 +140,23 @@ export class Panel {
   showRaw(raw: boolean) {
     this.raw = raw;
     this.loading.now();
+  }
+
+  arrange({ bars, hide }: Arrangement) {
+    if (JSON.stringify([bars, hide]) === JSON.stringify([this.subject.bars, this.subject.hide])) return;
+    Object.assign(this.subject, { bars, hide });
+    this.draw();
+  }
+
+  private rearrange(change: Arrangement) {
+    const { bars, hide } = { ...this.subject, ...change };
+    this.arrange({ bars, hide });
+    this.extras.onArrange?.({ bars, hide });
+  }
+
+  private get stacked() {
+    const { bars } = this.subject;
+    return bars ? bars === "stacked" : addUp(this.lines);
   }
 
   // Loads all points again.
@@ -281,8 +314,10 @@ export class Panel {
       const { field, filter: { nodes, labels, where }, series } = part;
       const { stream, name } = field;
       const keys = [...new Set(series.sources.flatMap(source => Object.keys(source.tags)))];
+      // The place among the members outlasts the renaming of a stream.
+      const member = this.caches.findIndex(([points]) => points === series);
       return series.sources.map(({ node, tags }) => ({
-        stream, node, tags,
+        stream, node, tags, id: [member, node, tagsText(tags)].join(":"),
         field: fieldIn(part, { node, tags }, joined),
         filter: { nodes: node ? [node] : nodes, labels: node ? [] : labels, where: [
           ...where.filter(([key]) => !keys.includes(key)),
@@ -303,9 +338,14 @@ export class Panel {
   }
 
   // Returns the selections of an export that has what the chart shows. States give their readings.
-  get columns() {
-    if (!this.shown) return [];
-    const { aggregate, period, bucket, range, selections, overTime } = this.shown;
+  // Waits for a further load, and throws its error, because the chart may still show an older one.
+  async columns() {
+    await new Promise(follow => {
+      this.waiting.push(follow);
+      this.loading.now();
+    });
+    if (this.unknown.length) throw new Error(unknownText(this.unknown[0]));
+    const { aggregate, period, bucket, range, selections, overTime } = this.shown!;
     const ofStates = aggregate === "durations";
     return selections.map(({ stream, fields, nodes, labels, where = [], group = [], byDevice }) => ({
       stream, fields, devices: nodes, labels, from: Math.floor(range[0]) * 1000, to: Math.ceil(range[1]) * 1000,
@@ -331,7 +371,7 @@ export class Panel {
     if (aggregate === "durations") {
       return [timelineDrawing(lines, range, bucket), "A state holds until the next reading."];
     }
-    const asBars = AS_BARS.includes(aggregate) && lines.length <= COLOURS;
+    const { stacked } = this, asBars = AS_BARS.includes(aggregate) && (stacked || lines.length <= COLOURS);
     const shared = [...group.filter(Boolean), ...(byDevice ? ["device"] : [])].join(" and ");
     const about = this.aggregates.get(aggregate || "mean");
     const label = about?.title.toLowerCase() ?? aggregate;
@@ -349,7 +389,7 @@ export class Panel {
       : [Math.floor(time / bucket) * bucket, (Math.floor(time / bucket) + 1) * bucket]);
     if (asBars) {
       // Bars keep their range until the next answer, so that the total is that of the bars in view.
-      const bars = barsDrawing(lines, shown.range, unit, around);
+      const bars = barsDrawing(lines, shown.range, unit, around, { stacked, hidden: this.subject.hide ?? [] });
       // The node answers with whole periods, also where the range begins or ends within one.
       const covers = this.window.live
         ? ` The total counts from ${moment(bars.range[0]).replace(/( 00:00)?:00$/, "")}.`
@@ -373,6 +413,14 @@ export class Panel {
         () => askToFetch(node, this.window.range))]);
   }
 
+  // Only a page that keeps the choice offers it.
+  private barButtons() {
+    const { stacked, lines } = this;
+    if (!this.extras.onArrange || lines.length < 2 || !AS_BARS.includes(this.shown!.aggregate)) return null;
+    return h("div", { class: "joined" }, toggle("Stacked", stacked, () => this.rearrange({ bars: "stacked" })),
+      toggle(lines.length > COLOURS ? "Lines" : "Side by side", !stacked, () => this.rearrange({ bars: "apart" })));
+  }
+
   private showAxis(axis: string) {
     if (this.extras.onAxis) return this.extras.onAxis(axis);
     this.subject.axis = axis;
@@ -393,14 +441,14 @@ export class Panel {
     update(this.chart.heading, this.extras.title ?? this.title, " ",
       muted([symbol(unit), !this.extras.title && origin].filter(Boolean).join(" · ")));
     update(this.axisButtons, this.axes.length > 1 && [muted("The series differ. Show"),
-      this.axes.map(axis => toggle(axis, axis === axisOf(this.field!), () => this.showAxis(axis)))]);
+      this.axes.map(axis => toggle(axis, axis === axisOf(this.field!), () => this.showAxis(axis)))],
+    this.barButtons());
     this.element.classList.toggle("increase", ["increase", "rate"].includes(this.shown.aggregate));
     this.chart.show(drawing);
     this.changeList.show(this.lines.length ? this.changes : [], this.lines.length > 1, drawing.swatch);
     this.chart.shade(Math.min(...all.map(each => each.changesFrom)));
     update(this.note, [
-      ...this.unknown.map(each =>
-        `No stream "${each.stream}" with a field "${each.name}" is known here.`),
+      ...this.unknown.map(unknownText),
       ...new Set([...all.map(each => each.note),
         ...this.lines.map(line => disputeWarning(line.field))]),
       this.lines.length > most &&

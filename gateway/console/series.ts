@@ -1,8 +1,9 @@
 // Loads readings for charts from GET /v1/series.
 import { Rows, Value, request } from "./api";
 import { now } from "./fleet";
-import { DAY, HOUR, MINUTE, SECOND, withLocalTimes } from "./format";
+import { DAY, HOUR, MINUTE, SECOND } from "./format";
 import { localZone } from "./formula";
+import { IN_CHART, Warned, noteOf } from "./notes";
 import { Condition, Tags, parseTags, tagsId } from "./tags";
 
 // A bucket that begins at `time`. Another aggregate takes the places of mean, min and max. So does a
@@ -28,8 +29,8 @@ export interface View {
 }
 export type Range = [from: number, to: number];
 // What a node says about readings that it lacks. A complete answer may have a note, too.
-interface Completeness {
-  note: string; may_change_from_us: number | null; warnings: string[]; hourly_warning: string;
+interface Completeness extends Warned {
+  may_change_from_us: number | null; warnings: string[]; hourly_warning: string;
   withheld?: { summarised: Record<string, string>; lacking: Record<string, string> } | null;
 }
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
@@ -208,7 +209,8 @@ export class Series {
     }
     const hourly = completeness?.hourly_warning;
     this.hourly = Boolean(hourly);
-    this.note = withLocalTimes(completeness?.note.replace(hourly ?? "", "").trim());
+    this.note = noteOf(
+      { coded_warnings: completeness?.coded_warnings.filter(({ text }) => text !== hourly) ?? [] }, IN_CHART);
     this.changesFrom = Number(completeness?.may_change_from_us ?? Infinity) / 1000;
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(answer.rows);

@@ -1,6 +1,6 @@
 // The dialog that marks the exchange of a meter. It offers the largest step that a chart covers.
 import { send } from "../api";
-import { ask, notify } from "../dialog";
+import { ask, field, notify, select } from "../dialog";
 import { h } from "../dom";
 import { nameOf } from "../fleet";
 import { moment, number } from "../format";
@@ -30,18 +30,21 @@ export async function markExchange({ lines: [line], shown }: Panel) {
     ...counter, devices: [mark.device], from: mark.after, to: mark.after + 1,
     tags: Object.fromEntries(Object.entries(mark.tags).map(([key, value]) => [key, [value]])),
   };
-  ask({
+  const cause = select([["exchange", "An exchange of the meter, which does not count"],
+    ["consumption", "Consumption, which counts"]], "exchange");
+  const { confirm } = ask({
     title: "Mark the exchange of a meter",
     action: "Mark the exchange",
     body: [
       h("p", {}, `At ${moment(mark.after / 1000)}, the counter went from ` +
-        `${number(mark.old_value)} to ${number(mark.new_value)}. After you mark this step, it no ` +
-        "longer counts. The readings stay as they are."),
+        `${number(mark.old_value)} to ${number(mark.new_value)}. The readings stay as they are.`),
+      field("This step was", cause),
       h("p", { class: "muted" }, "This is the largest step in the chart. Zoom in for another one."),
     ],
     submit: async () => {
-      await post(step);
-      notify("The exchange is marked.", () => post({ ...step, action: "undo" }));
+      await post({ ...step, action: cause.value });
+      notify(`The ${cause.value} is marked.`, () => post({ ...step, action: "undo" }));
     },
   });
+  cause.onchange = () => (confirm.textContent = `Mark the ${cause.value}`);
 }

@@ -1,14 +1,14 @@
 // Explore: finds fields, and shows a panel for each. The address has the whole state of the page.
 import { isTag, sql } from "../api";
 import {
-  Aggregates, CHARTS_MAX, Catalog, Options, Subject, aggregates, catalog, membersOf,
+  Aggregates, Arrangement, CHARTS_MAX, Catalog, Options, Subject, aggregates, catalog, membersOf,
   optionsOf, paramsOf, subjectsOf,
 } from "../chart_query";
 import { Combobox } from "../combobox";
 import { PERIODS, mayCount } from "../counter";
 import { notify, select } from "../dialog";
 import { button, fill, h, heading, placeholder, update } from "../dom";
-import { downloadCsv } from "../download";
+import { downloadCharts } from "../download";
 import { nameOf, now } from "../fleet";
 import { DAY, HOUR, SECOND } from "../format";
 import { loadMetadata, tagLabels } from "../metadata";
@@ -23,7 +23,10 @@ import { TimeWindow } from "./time_window";
 import "./explore.css";
 
 const CHARTS_AT_FIRST = 4;
-const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b);
+// A chart stays the same one, however its bars are arranged.
+const textOf = (item: unknown) =>
+  JSON.stringify(item, (key, value) => (key === "bars" || key === "hide" ? undefined : value));
+const same = (a: unknown, b: unknown) => textOf(a) === textOf(b);
 const including = <Item>(list: Item[], item: Item) => [...without(list, item), item];
 const without = <Item>(list: Item[], item: Item) => list.filter(each => !same(each, item));
 
@@ -114,8 +117,7 @@ class Explorer {
         this.period),
       this.times, this.chips);
     fill(this.exports, button("Copy link", () => this.copyLink()),
-      button("Download CSV", () => downloadCsv(this.subjects[0].stream,
-        { format: "wide", columns: [...this.panels.values()].flatMap(panel => panel.columns) })));
+      button("Download CSV", () => downloadCharts(this.subjects[0].stream, () => this.panels.values())));
     this.page.root.classList.add("explore");
     fill(this.page.root, heading("Explore", this.compute[0], this.exports), this.tools, this.area,
       this.compute[1]);
@@ -224,18 +226,21 @@ class Explorer {
   private showCharts() {
     const former = this.panels;
     this.panels = new Map(this.subjects.map(subject => {
-      const params = new URLSearchParams(paramsOf([subject], this.optionsFor(subject)));
+      const params = new URLSearchParams(
+        paramsOf([{ ...subject, bars: "", hide: [] }], this.optionsFor(subject)));
       const remove = () => {
         this.subjects = without(this.subjects, subject);
         this.fieldsChosen = true;
         this.changed();
       };
-      const onAxis = (axis: string) => {
-        this.subjects = this.subjects.map(each => (same(each, subject) ? { ...each, axis } : each));
+      const change = (part: Arrangement & { axis?: string }) => {
+        this.subjects = this.subjects.map(each => (same(each, subject) ? { ...each, ...part } : each));
         this.changed();
       };
-      return [`${params}`, former.get(`${params}`) ??
-        chartWithActions(this.page, params, this.window, { onRemove: remove, onAxis })];
+      const panel = former.get(`${params}`) ?? chartWithActions(this.page, params, this.window,
+        { onRemove: remove, onAxis: axis => change({ axis }), onArrange: change });
+      panel.arrange(subject);
+      return [`${params}`, panel];
     }));
     former.forEach((panel, key) => this.panels.has(key) || panel.destroy());
     if (!this.panels.size) {

@@ -1,5 +1,6 @@
 // The buttons in the caption of a chart of Explore.
 import { session } from "../api";
+import { arrangementParams } from "../chart_query";
 import { axisOf, givenName } from "../chart_sources";
 import { button, h, icon } from "../dom";
 import { sensorPage } from "../firing";
@@ -22,7 +23,8 @@ const action = (name: string, path: string, onclick: () => unknown) =>
 // Returns a panel with the actions that the user may take. With `onRemove`, the chart is one of
 // Explore. Without it, the chart is on the page of its sensor.
 export function chartWithActions(page: Page, params: URLSearchParams, window: TimeWindow,
-  { onRemove, ...extras }: Pick<PanelOptions, "onAxis" | "limits"> & { onRemove?: () => void }) {
+  { onRemove, ...extras }: Pick<PanelOptions, "onAxis" | "onArrange" | "limits"> &
+    { onRemove?: () => void }) {
   let selector: SpikeSelector | undefined;
   const isOneSensor = (): boolean => panel.lines.length === 1 && !panel.joins;
 
@@ -36,7 +38,7 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     const names = label ? [label]
       : [...where.filter(([key]) => key !== "_db").map(([, value]) => value),
         ...(isAlone() ? [] : nodes.map(nameOf)), ...labels];
-    const query = new URLSearchParams(params);
+    const query = new URLSearchParams([...params, ...arrangementParams(panel.subject)]);
     // A guessed counter must stay one, also in a range of time that does not show it.
     if (shown?.aggregate === "increase" && !panel.field!.kind) query.set("aggregate", "increase");
     if (panel.axes.length > 1) query.set("axis", axisOf(panel.field!));

@@ -3,6 +3,7 @@ import { Refusal, Rows, isLimited, records, request } from "../api";
 import { CHARTS_MAX, mayBeCorrected, optionsOf } from "../chart_query";
 import { labelsOfNode } from "../device_groups";
 import { Child, badge, button, fill, h, muted, pencil, placeholder, table, update } from "../dom";
+import { downloadCharts } from "../download";
 import { Alert, listAlerts } from "../firing";
 import { ago, isAlone, linkTo, members, nameOf, now, status } from "../fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "../format";
@@ -118,7 +119,8 @@ export function sensor(page: Page) {
         mayOrder() && pencil("Edit the name and room", () => editSensor(known!, latest.now)),
         stateOf(shown)),
       muted(about.filter(Boolean).map((part, index) => [index > 0 && " · ", part])));
-    update(actions, mayOrder() && [
+    const download = () => downloadCharts(titleOf(known!), () => panels.values());
+    update(actions, button("Download CSV", download), mayOrder() && [
       button("Attach a history", () =>
         page.attempt("change", () => attachHistory(known!, page.signal, attached))),
       retired ? button("Bring back", () => page.attempt("change", () => bringBack(known!, latest.now)))
