@@ -1,5 +1,5 @@
 // What a chart shows: lines or dots. band.ts, bars.ts and timeline.ts have further drawings.
-import { measured, measuredAll } from "./format";
+import { measured, measuredAll, withoutNoise } from "./format";
 import { compass } from "./metadata";
 import { COLOURS, Measure, coloursOf } from "./quantity";
 import { Point, Range, runsOf } from "./series";
@@ -41,8 +41,7 @@ export interface Drawing {
 // Returns how many decimals the sensor seems to report, and at least one.
 export function decimalsOf({ min, max }: Point) {
   const decimals = (text: string) => (text.includes("e") ? 30 : text.split(".")[1]?.length ?? 1);
-  // The last digits of a computed value are noise, as in 8.200000000000003.
-  return Math.max(...[min, max].map(value => decimals(String(+value.toPrecision(11)))));
+  return Math.max(...[min, max].map(value => decimals(String(withoutNoise(value)))));
 }
 
 // Returns the range of the vertical axis. It spans at least 15 times the sensor's resolution, so
