@@ -1,6 +1,6 @@
 // Dialogs that ask before a change, and short notices after it.
 import { Refusal, send, session } from "./api";
-import { Child, button, fill, h, muted, prose, update } from "./dom";
+import { Child, button, fill, h, muted, prose, runOnce, update } from "./dom";
 
 // Turns the entries of a form into JSON without any secret, and back.
 export interface Draft { save: () => unknown; restore: (saved: any) => void }
@@ -73,13 +73,8 @@ export function ask(question: Question) {
   const { title, body, action, danger, wide, secret, subject, aside, draft, submit } = question;
   const message = h("div", { role: "alert" });
   const confirm = h("button", { class: danger ? "primary danger" : "primary" }, action);
-  let busy = false;
 
-  async function onsubmit(event: Event) {
-    event.preventDefault();
-    if (busy) return;
-    busy = true;
-    confirm.setAttribute("aria-busy", "true");
+  async function attempt() {
     try {
       await submit();
       dialog.close();
@@ -88,8 +83,11 @@ export function ask(question: Question) {
       update(message, text && h("p", { class: "error" }, prose(text)));
       if (text) message.scrollIntoView({ block: "center" });
     }
-    confirm.removeAttribute("aria-busy");
-    busy = false;
+  }
+
+  function onsubmit(event: Event) {
+    event.preventDefault();
+    runOnce(confirm, attempt);
   }
 
   const form = h("form", { onsubmit }, h("h2", {}, title), body, message,
@@ -165,13 +163,18 @@ export function select(options: [value: string, label: string][], value = option
     h("option", { value: each, selected: each === value }, label)));
 }
 
+// Rethrows the error of an undo, unless somebody else was quicker.
+export function unlessUndone(error: unknown) {
+  if (!(error instanceof Refusal) || error.reason !== "undone_already") throw error;
+}
+
 let fading = 0;
 
 // Confirms a change at the bottom of the screen. A notice with `undo` stays until it is closed.
 export function notify(text: Child, undo?: () => Promise<unknown>) {
   const place = document.querySelector("#notice")!;
   const close = () => fill(place);
-  const revert = () => undo!().then(() => notify("The change is undone."),
+  const revert = () => undo!().catch(unlessUndone).then(() => notify("The change is undone."),
     error => notify(`The change is not undone: ${error.message}`, undo));
   clearTimeout(fading);
   if (!undo) fading = setTimeout(close, 8000);

@@ -62,8 +62,31 @@ export function update(parent: Element, ...children: Child[]) {
   if (fresh.innerHTML !== parent.innerHTML) fill(parent, [...fresh.childNodes]);
 }
 
+// Quick work ends before the second click of a double click. That click would repeat the work, or
+// hit whatever has taken the button's place.
+let clickBeganWork = false;
+addEventListener("click", event => {
+  clickBeganWork &&= event.detail > 1;
+  if (!clickBeganWork) return;
+  event.preventDefault();
+  event.stopPropagation();
+}, true);
+
+// Runs the work of a control. If that returns a promise, the control ignores presses until it ends.
+export function runOnce(control: Element, work: () => unknown) {
+  if (control.hasAttribute("aria-busy")) return;
+  const result = work();
+  if (!(result instanceof Promise)) return;
+  clickBeganWork = true;
+  control.setAttribute("aria-busy", "true");
+  result.finally(() => control.removeAttribute("aria-busy"));
+}
+
+// An `onclick` that sends a change must return its promise; see runOnce().
 export function button(text: Child, onclick: () => unknown, attributes: Attributes = {}) {
-  return h("button", { type: "button", onclick, ...attributes }, text);
+  const element: HTMLButtonElement =
+    h("button", { type: "button", onclick: () => runOnce(element, onclick), ...attributes }, text);
+  return element;
 }
 
 export function toggle(text: Child, pressed: boolean, onclick: () => unknown) {

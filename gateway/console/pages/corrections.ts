@@ -39,7 +39,7 @@ async function correct(body: object, done: (effect: Effect) => string, changed?:
   const effect = await send<Effect>("POST", "v1/corrections", body);
   changed?.();
   notify(done(effect) + (effect.warning ? ` ${effect.warning}` : ""), async () => {
-    await send("POST", "v1/corrections/undo", { id: effect.id, reason: "undone in the console" });
+    await send("POST", "v1/corrections/undo", { id: effect.id });
     changed?.();
   });
 }

@@ -119,7 +119,8 @@ class InputDialog {
   private readonly tomlField = field("TOML", this.toml);
   private readonly more = h("details");
   private readonly effect = h("p", { class: "device-effect", role: "status" });
-  private readonly test = button("Test", () => this.runTest());
+  // A further press begins the test anew, so the button does not wait for it.
+  private readonly test = button("Test", () => void this.runTest());
   private readonly testNote = muted();
   private readonly result = h("div", { class: "input-result", role: "status" });
   private readonly dialog;

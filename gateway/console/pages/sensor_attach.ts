@@ -180,7 +180,7 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
       const { id, readings, first } = await send<Effect>("POST", "v1/sensors/attach", body());
       changed(first / 1000);
       notify(`Attached ${count(readings, "reading")} of ${titleOf(chosen!)}.`, async () => {
-        await send("POST", "v1/corrections/undo", { id, reason: "undone in the console" });
+        await send("POST", "v1/corrections/undo", { id });
         changed();
       });
     },
