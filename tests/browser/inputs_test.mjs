@@ -2,6 +2,7 @@
 //
 // check: long packages=python3
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import fs from 'node:fs';
 import http from 'node:http';
 import net from 'node:net';
@@ -409,7 +410,7 @@ scenario("an operator changes a register of a device's own file", async (fleet, 
   await click(page, 'Edit the input line_protocol');
   await enter(page, { TOML: `${await control(page, 'TOML').inputValue()}\nscale = 10` });
   await save(page);
-  await shows(page, cell('line_protocol', 'State'), /^(Waiting|OK)$/);
+  await shows(page, cell('line_protocol', 'State'), /^(WaitingFor .*|OK)$/);
   await pump.say('water level=1.5');
   await eventually(async () =>
     assert.deepEqual(await values(gateway, "SELECT value FROM latest('water', 'level')"), ['15']));
@@ -454,6 +455,46 @@ scenario('the form saves only what it shows, and keeps topics apart', async (fle
   await eventually(async () => assert.deepEqual(
     await values(home, "SELECT stream, value FROM latest('*', 'temperature') ORDER BY 1"),
     ['sensors/freezer,-18', 'sensors/kitchen,22']));
+}, { alone: true });
+
+scenario('a retained number makes a card, once', async (fleet, browser) => {
+  const broker = await homeBroker(fleet), home = await fleet.gateway({ name: 'home' });
+  broker.retain('cistern/level', 71.5);
+  const page = await browser.signedIn(home, { path: `#/device?id=${home.id}`, timezoneId: 'Europe/Berlin' });
+  async function test(keys, verdict) {
+    await enter(page, keys);
+    await click(page, 'Test');
+    await shows(page, '.input-verdict', verdict);
+  }
+  await click(page, 'Add a sensor');
+  await choose(page, 'MQTT messages');
+  await page.getByText('More settings').click();
+  // A saved input would store nothing in these two cases.
+  await test({ 'MQTT broker': broker.url, Topics: 'cistern/level', TOML: 'clean.value.max = 5' },
+    /drop them all/);
+  await test({ Topics: '$share/pumps/cistern/level', TOML: '' }, /no reading has arrived yet/);
+  await shows(page, '.input-result .caution', /no kept messages to a shared subscription/);
+  await save(page);
+  await shows(page, cell('mqtt', 'State'), ['WaitingFor a new message on $share/pumps/cistern/level']);
+
+  await click(page, 'Edit the input mqtt');
+  await test({ Topics: 'cistern/level' }, /^It works/);
+  await save(page);
+  await shows(page, '.sensor-main b', /71\.5/);
+  await shows(page, cell('mqtt', 'State'), ['OK']);
+
+  // Neither a crash nor new settings repeat the old value.
+  home.process.kill('SIGKILL');
+  await once(home.process, 'exit');
+  await home.start();
+  broker.retain('cistern/pressure', 2.5);
+  await page.reload();
+  await click(page, 'Edit the input mqtt');
+  await enter(page, { Topics: 'cistern/+' });
+  await save(page);
+  await shows(page, '.sensor-main b', /2\.5/);
+  assert.deepEqual(await values(home,
+    "SELECT value FROM samples WHERE stream GLOB 'cistern/*' ORDER BY 1"), ['2.5', '71.5']);
 }, { alone: true });
 
 scenario('a long test begins with its reading, and names its port once', async (fleet, browser) => {

@@ -35,6 +35,12 @@ function lastReading(node: string, row: Row, arrived: Map<string, unknown>) {
       "aria-label": `Show the chart of ${name}` }, "Show the chart"));
 }
 
+// Says what an input without a first reading waits for.
+function awaited(defined?: Defined) {
+  const topics = [defined?.input.topics ?? []].flat();
+  return topics.length ? `for a new message on ${topics.join(", ")}` : "for the sensor's first reading";
+}
+
 // `onCommand` gets the id of a sent command.
 export function inputList(
   page: Page, device: Device, system: SystemWatch, onCommand: (command: string) => void,
@@ -73,13 +79,14 @@ export function inputList(
     const about = [kind && Object.keys(kind.is).length ? kind.title : type !== name && type,
       defined && originOf(defined)];
     const pending = defined ? defined.pending : type && definitions?.complete && "it is being removed";
+    const note = pending || (state === "waiting" && awaited(defined));
     // Single settings alone do not describe an input of the device's files.
     const isWhole = defined && (defined.scope !== null || definitions!.complete);
     const mayTest = session.may_admin && member()?.condition !== "offline";
     return [
       [h("b", {}, name || "–"), h("p", { class: "muted" }, about.filter(Boolean).join(" · "))],
       [stateBadge(defined?.pending ? "waiting" : state),
-        pending && h("p", { class: "muted" }, localWords(pending.replace(/^./, c => c.toUpperCase())))],
+        note && h("p", { class: "muted" }, localWords(note.replace(/^./, c => c.toUpperCase())))],
       readings !== undefined && number(readings),
       lastReading(id, row, arrived),
       error ? dated(errorText(error), time) : !removed && muted(described ? "None" : "Not reported"),

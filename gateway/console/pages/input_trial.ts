@@ -27,18 +27,23 @@ function messageItems(messages: Trial["messages"]) {
     h("div", {}, readings.map(reading => h("b", {}, h("code", {}, reading))), errorsOf(errors))));
 }
 
-export const isSilent = ({ works, messages }: Trial) => !works && !messages.length;
+export const isSilent = ({ messages }: Trial) => !messages.length;
 
 export function trialResult(trial: Trial, device: string): Child {
   const { works, messages, errors, hints } = trial;
   const readings = messages.some(each => each.readings.length > 0);
   const failed = errors.length > 0 || messages.some(each => each.errors.length > 0);
-  const verdict = works ? `It works on ${device}.`
+  // Without a reading, `works` only says that nothing is wrong.
+  const delivers = works && readings;
+  const verdict = delivers ? `It works on ${device}.`
+    : works && failed ? "Messages arrive, but these settings drop them all."
+    : works ? "Nothing is wrong, but no reading has arrived yet."
     : readings ? "It works only in part."
     : failed ? "It does not work yet." : "No reading has arrived.";
   return [
-    h("p", { class: `input-verdict ${works ? "ok" : "warning"}` }, h("b", {}, verdict),
-      works && " Check the values, and save."),
+    h("p", { class: `input-verdict ${delivers ? "ok" : "warning"}` }, h("b", {}, verdict),
+      delivers ? " Check the values, and save."
+        : works && !failed && " Once saved, the input waits for the sensor's next message."),
     errorsOf(errors),
     hints.map(hint => h("p", { class: "caution" }, foreignProse(localWords(hint)))),
     messages.length > 0 && h("ul", { class: "card input-messages", tabindex: 0,

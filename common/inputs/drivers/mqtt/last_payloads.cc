@@ -45,6 +45,14 @@ bool is_state_value(const NamedValue& value) {
           (equals_literal(value, "0") || equals_literal(value, "1")));
 }
 
+std::string series_on(std::string_view topic, const Reading& reading) {
+  std::string series = std::string(topic) + '\0' + reading.stream + '\0';
+  for (const NamedValue& value : reading.values) {
+    if (value.is_tag()) series += value.text + '\0';
+  }
+  return series;
+}
+
 void LastPayloads::take_from(const std::string& path) {
   std::ifstream file(path);
   std::uint64_t topic = 0, payload = 0;
@@ -69,11 +77,9 @@ bool LastPayloads::note(std::string_view topic, std::string_view payload) {
 
 std::vector<NamedValue> LastPayloads::note_states(std::string_view topic, const Reading& reading) {
   std::vector<NamedValue> news;
-  std::string series = std::string(topic) + '\0' + reading.stream + '\0';
+  const std::string series = series_on(topic, reading);
   for (const NamedValue& value : reading.values) {
-    if (!value.is_tag()) continue;
-    series += value.text + '\0';
-    news.push_back(value);
+    if (value.is_tag()) news.push_back(value);
   }
   const std::size_t tags = news.size();
   for (const NamedValue& value : reading.values) {
@@ -114,10 +120,7 @@ void LastAlarms::sift(const Source& source, Reading& reading) {
   if (std::ranges::none_of(reading.values,
                            [](const NamedValue& value) { return alarm_in(value).has_value(); }))
     return;
-  std::string series = std::string(source.topic) + '\0' + reading.stream + '\0';
-  for (const NamedValue& value : reading.values) {
-    if (value.is_tag()) series += value.text + '\0';
-  }
+  const std::string series = series_on(source.topic, reading);
   std::erase_if(reading.values, [&](const NamedValue& value) {
     const std::optional<bool> is_alarm = alarm_in(value);
     return is_alarm && !admits(short_hash(series + value.field.name), *is_alarm, source,

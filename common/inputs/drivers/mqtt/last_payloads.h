@@ -13,6 +13,9 @@ namespace dunlin::inputs {
 // of a detector. Unlike a measurement, it still holds when it arrives late.
 bool is_state_value(const formats::NamedValue& value);
 
+// Returns a text that tells the series of a reading on a topic from all others.
+std::string series_on(std::string_view topic, const formats::Reading& reading);
+
 // Remembers a hash of the last payload, or of the last states, on each MQTT topic. With it, an
 // input recognises a retained message that it has stored before. For one thread.
 class LastPayloads {

@@ -25,6 +25,7 @@
 #include "common/inputs/drivers/mqtt/announcements.h"
 #include "common/inputs/drivers/mqtt/first_tags.h"
 #include "common/inputs/drivers/mqtt/inbox.h"
+#include "common/inputs/drivers/mqtt/known_series.h"
 #include "common/inputs/drivers/mqtt/last_payloads.h"
 #include "common/inputs/drivers/mqtt/session_memory.h"
 #include "common/inputs/drivers/mqtt/topic_pattern.h"
@@ -325,6 +326,9 @@ class MqttInput final : public Input {
     if (!home.folder.empty() && !home.trial)
       recent_file_ =
           home.folder + "/recent-" + std::to_string(short_hash(link.url + link.client_id));
+    known_series_.open(home.memory.empty() ? "" : home.memory + ".series",
+                       /*has_run=*/std::ifstream(recent_file_).is_open());
+    save_series(sink);
     in_flight_ = restore_recent() ? 0 : kInFlightMax;
     save_recent(false, sink);
     flushed_ = false;
@@ -451,6 +455,11 @@ class MqttInput final : public Input {
 
   void save_alarms(bool stops, InputSink& sink) {
     const Result<void> saved = last_alarms_.save(stops);
+    if (!saved.ok()) sink.report(options_.transport.url, saved.error());
+  }
+
+  void save_series(InputSink& sink) {
+    const Result<void> saved = known_series_.save();
     if (!saved.ok()) sink.report(options_.transport.url, saved.error());
   }
 
@@ -592,12 +601,18 @@ class MqttInput final : public Input {
     using std::chrono::steady_clock;
     std::optional<steady_clock::time_point> connected_at;
     std::optional<TopicSurvey> survey;
-    bool fits = false, retained = false;
+    bool fits = false, retained = false, withheld = false;
     do {  // the broker may have answered before an early stop
       Mailbox::Content content =
           mailbox.take(stop, steady_clock::now() + std::chrono::milliseconds(250));
       if (content.problem) return *content.problem;
       if (content.connected) connected_at = steady_clock::now();
+      const auto is_withheld = [&](const Message& message) {
+        const TopicPattern* const pattern = pattern_of(message.topic);
+        return message.retained && pattern != nullptr && pattern->filter().starts_with("$share/") &&
+               !options_.announcements.arrive_on(message.topic);
+      };
+      if (std::erase_if(content.messages, is_withheld) > 0) fits = withheld = true;
       for (const Message& message : content.messages) {
         if (options_.announcements.arrive_on(message.topic)) continue;
         fits = true;
@@ -610,7 +625,11 @@ class MqttInput final : public Input {
     } while (!stop.stop_requested());
     if (retained && !options_.retained)
       sink.hint(
-          "The broker had kept these messages. Once saved, the input takes only their states.");
+          "The broker had kept these messages, so they may be old. A new sensor begins with its "
+          "kept values. After that, only new measurements count.");
+    if (withheld)
+      sink.hint(
+          "The topics are right, but a broker gives no kept messages to a shared subscription.");
     if (fits) return {};
     if (!connected_at) return {Errc::timeout, options_.transport.url + " does not answer"};
     if (!announced_.empty()) {
@@ -660,6 +679,7 @@ class MqttInput final : public Input {
     }
     DUNLIN_TRY(streams_.flush(sink));
     save_alarms(false, sink);
+    save_series(sink);
     inbox_.remove(done);
     if (streams_.take_refusal()) last_payloads_ = {};  // the log lacks some of them
     if (std::exchange(order_unsaved_, false)) save_recent(false, sink);
@@ -679,7 +699,8 @@ class MqttInput final : public Input {
     return {};
   }
 
-  // The age of a retained message is unknown. Its states still hold, but its measurements do not.
+  // The age of a retained message is unknown. Its states still hold, but its measurements only
+  // begin a new series. A test has no series yet.
   bool gives_only_states(const Message& message) const {
     return message.retained && !options_.retained && !trial_;
   }
@@ -707,9 +728,10 @@ class MqttInput final : public Input {
                       reading);
     if (reading.values.size() < values && std::ranges::all_of(reading.values, &NamedValue::is_tag))
       return false;
+    const bool is_first = known_series_.note(message.topic, reading);
     if (options_.retained) return true;
     std::vector<NamedValue> news = last_payloads_.note_states(message.topic, reading);
-    if (!gives_only_states(message)) return true;
+    if (is_first || !gives_only_states(message)) return true;
     if (news.empty()) return false;
     // A reading with its own time stays whole, so that the log can recognise a copy.
     if (!reading.time_us) reading.values = std::move(news);
@@ -803,6 +825,7 @@ class MqttInput final : public Input {
   Inbox inbox_;
   LastPayloads last_payloads_;
   LastAlarms last_alarms_;
+  KnownSeries known_series_;
   FirstTags names_;
   bool names_outdated_ = false;  // no list of devices has come on this connection
   RecentMessages recent_;

@@ -476,12 +476,36 @@ TEST_F(MqttInputTest, StoresARetainedStateOnlyIfItHasChanged) {
   };
   const std::string dry = R"({"wet":false,"mode":1,"t":20})",
                     wet = R"({"wet":true,"mode":1,"t":9})";
-  EXPECT_THAT(stored_of({{dry, true}}), ElementsAre("wet=false mode=1"));
+  // Only the first reading of a series has retained measurements.
+  EXPECT_THAT(stored_of({{dry, true}}), ElementsAre("wet=false mode=1 t=20"));
   EXPECT_THAT(stored_of({{dry, true}, {R"({"t":5})", true}, {"{", true}}), IsEmpty());
   EXPECT_THAT(stored_of({{R"({"wet":false,"mode":2})", true}}), ElementsAre("mode=2"));
   // The broker sends its retained message again after each reconnection.
   EXPECT_THAT(stored_of({{dry, false}, {dry, true}, {wet, true}, {wet, true}}),
               ElementsAre("wet=false mode=1 t=20", "wet=true"));
+}
+
+TEST_F(MqttInputTest, ARetainedMeasurementBeginsASeriesAndRepeatsNone) {
+  SinkWithFolder sink;
+  const auto rows_of = [&](const std::string& topic, const std::string& value, bool retained) {
+    const std::size_t before = sink.log.lines().size();
+    const auto made = input("");
+    {
+      const std::jthread run(
+          [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+      connected();
+      bus_.publish(topic, value, retained);
+    }
+    return sink.log.lines().size() - before;
+  };
+  EXPECT_EQ(rows_of("zigbee2mqtt/x", "1", true), 1U);
+  EXPECT_EQ(rows_of("zigbee2mqtt/x", "2", true), 0U);
+  EXPECT_EQ(rows_of("zigbee2mqtt/y", "3", false), 1U);
+  EXPECT_EQ(rows_of("zigbee2mqtt/y", "4", true), 0U);
+  // An input that has lost its list takes no series for new.
+  ASSERT_EQ(std::remove((sink.home()->memory + ".series").c_str()), 0);
+  EXPECT_EQ(rows_of("zigbee2mqtt/x", "5", true), 0U);
+  EXPECT_EQ(rows_of("zigbee2mqtt/x", "6", true), 0U);
 }
 
 TEST_F(MqttInputTest, ARetainedStateBeginsAnAlarmButEndsNone) {
