@@ -3,18 +3,21 @@
 #include "common/base/data_files.h"
 #include "common/base/text/text.h"
 #include "common/base/time/wall_clock.h"
+#include "common/core/log/points.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/plan.h"
 #include "common/rules/alert_state.h"
 #include "common/rules/condition.h"
 #include "common/series/corrections/correction.h"
+#include "common/series/corrections/replacements.h"
 #include "common/series/metadata.h"
 #include "common/series/retention.h"
 #include "common/tables/access.h"
 #include "common/tables/change.h"
 #include "common/tables/schema.h"
 #include "common/tables/service/recent_authors.h"
+#include "gateway/corrections/plain_words.h"
 
 namespace dunlin::gateway {
 
@@ -58,7 +61,9 @@ void describe_silence(const WrittenRow& row, TimelineEntry& out) {
   out.action = ends ? "ended" : row.text("kind") == "silence" ? "silenced" : "acknowledged";
   out.subject = row.text("rule");
   out.scope = prefixed("device:", row.text("device"));
-  out.detail = tags_text(rules::tags_of_series(row.text("tags")));
+  Tags tags = rules::tags_of_series(row.text("tags"));
+  std::erase_if(tags, [](const auto& tag) { return tag.first == kDatabaseTag; });
+  out.detail = tags_text(tags);
   if (ends) return;
   if (expires != 0)
     out.detail += (out.detail.empty() ? "for " : " for ") + rounded_length(expires - row.time);
@@ -79,7 +84,19 @@ void describe_metadata(const WrittenRow& row, TimelineEntry& out) {
     if (row.text("field").empty() && std::string_view(column) == "states") {
       const auto states = series::states_from_json(row.text(column));
       said = states && series::Metadata::is_retired(*states) ? "retired" : "in service";
+    } else if (std::string_view(column) == "states") {
+      const auto states = series::states_from_json(row.text(column));
+      std::vector<std::string> names;
+      for (const auto& [value, name] : states.value_or(std::vector<StateName>()))
+        names.push_back(value + " = " + name);
+      said = "states " + joined(names);
     }
+    // The label of a counter's marked step is "consumption", or "exchange of" and the jump.
+    const bool is_mark = out.subject.find("@exchange=") != std::string::npos;
+    if (std::string_view(column) == "label")
+      said = is_mark ? row.text(column).substr(0, row.text(column).find(' '))
+                     : "name " + row.text(column);
+    if (std::string_view(column) == "position") said = "shown first";
     out.detail += (out.detail.empty() ? "" : "; ") + said;
   }
   out.action = out.detail.empty() ? "removed" : "set";
@@ -101,6 +118,13 @@ void describe_rollout(const WrittenRow& row, TimelineEntry& out) {
   } else {
     out.action = "changed";
   }
+}
+
+// A query has words only in its first comment.
+std::string condition_in_timeline(const std::string& condition) {
+  const std::size_t begin = condition.find_first_not_of("= \t\r\n");
+  const bool is_bare = rules::is_query(condition) && condition.find("--") != begin;
+  return is_bare ? "a query" : rules::title_of(condition);
 }
 
 // Shows a grant as a setting of its device or of the fleet, and leaves out the record of customers.
@@ -137,7 +161,7 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.action = row.deleted ? "removed" : "set";
     out.subject = row.text("name");
     out.scope = fleet::without_query_mark(out.scope);
-    out.detail = rules::title_of(row.text("condition")) +
+    out.detail = condition_in_timeline(row.text("condition")) +
                  prefixed("; notifies ", row.text("notify") == fleet::kDefaultChannels
                                              ? "the default channels"
                                              : row.text("notify")) +
@@ -279,7 +303,18 @@ Result<void> ChangeRecorder::read_rows() {
   DUNLIN_ASSIGN(auto db,
                 storage::Connection::open(tables_file_in(data_dir_), SQLITE_OPEN_READONLY));
   DUNLIN_ASSIGN(const series::Corrections all, series::read_corrections(db, "main"));
-  std::map<std::string, std::string> descriptions = series::describe_all(all);
+  DUNLIN_ASSIGN(const series::Metadata metadata, series::Metadata::read(db, "main"));
+  DUNLIN_ASSIGN(const series::Replacements names, series::Replacements::read(db, "main"));
+  std::map<std::string, std::string> devices;
+  for (const series::Correction& each : all) {
+    for (const std::string& node : each.nodes) {
+      const std::string& present = names.present(node);
+      const auto own = store_.states().find(TimelineStore::key_of_node(present));
+      if (own != store_.states().end()) devices[node] = names.name_of(present, own->second.text);
+    }
+  }
+  std::map<std::string, std::string> descriptions =
+      corrections::all_in_plain_words(all, metadata, devices);
   DUNLIN_ASSIGN(auto select, db.prepare(R"sql(
 SELECT id, time, CASE action WHEN 'undo' THEN 'undone' WHEN 'purge' THEN 'purged' ELSE 'made' END,
   iif(action IN ('undo', 'purge'), details, id), reason, requested_by

@@ -179,9 +179,13 @@ WHERE ?12 = 0 OR ?1 > ifnull((SELECT time FROM pruned
     DUNLIN_TRY(insert.run(each.time, each.kind, each.action, each.severity, each.node, name,
                           each.scope, each.subject, each.detail, each.requested_by, each.is_change,
                           identity_hash(each.identity)));
-    if (sqlite3_changes(db_->raw()) == 0) continue;
-    log_change(each);
-    until_pruning_ -= 1;
+    if (sqlite3_changes(db_->raw()) > 0) {
+      log_change(each);
+      until_pruning_ -= 1;
+    } else if (each.kind == "correction") {  // its words have the present names
+      DUNLIN_TRY(db_->run("UPDATE entries SET detail = ?1 WHERE identity = ?2 AND detail <> ?1",
+                          each.detail, identity_hash(each.identity)));
+    }
   }
   DUNLIN_ASSIGN(auto replace, db_->prepare("REPLACE INTO states VALUES(?, ?, ?)"));
   DUNLIN_ASSIGN(auto remove, db_->prepare("DELETE FROM states WHERE key = ?"));

@@ -143,7 +143,7 @@ scenario('one machine undoes a correction, and lists an alert', async (fleet, br
   await send(machine, 'POST', 'v1/corrections',
     { action: 'delete', streams: ['air'], where: 'temperature > 100', reason: '<b>spike' });
   const page = await browser.open(`${machine.url}#/events`);
-  await page.getByRole('button', { name: /^Undo: delete from air.*<b>spike/ }).click();
+  await page.getByRole('button', { name: /^Undo: deleted the readings of air.*<b>spike/ }).click();
   await shows(page, 'dialog p', /affected 1 reading /);
   await click(page, 'Undo the correction');
   await shows(page, '.timeline-text', /anonymous undid a correction/);
@@ -159,6 +159,64 @@ scenario('one machine undoes a correction, and lists an alert', async (fleet, br
   await shows(page, '.timeline-text', /An alert of the rule frost ended on home/);
   assert.equal((await timeline(machine, 'kind=alert')).length, 2);
   assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
+}, { alone: true });
+
+scenario('a double click changes things once, and Events has plain words', async (fleet, browser) => {
+  const home = await fleet.gateway({ name: 'home' });
+  const start = Date.now() - 600_000;
+  await home.write([20, 20.5, 850, 21, 20].map((value, n) =>
+    `air,room=hall temperature=${value},open=true ${start + n * 60_000}`));
+  await home.write([1.1, 2.2, 10.400000000000002, 10.5].map((value, n) => `water total=${value} ${start + n * 60_000}`));
+  const page = await browser.signedIn(home, { path: '#/dashboards', timezoneId: 'Europe/Berlin' });
+  const twice = (name) => page.getByRole('button', { name, exact: true }).dblclick();
+  const panels = async () => (await home.sql('SELECT id FROM fleet_dashboards ORDER BY 1')).flat();
+  for (const id of ['One', 'Two']) {
+    await home.sql(`INSERT INTO fleet_dashboards(id, dashboard, position, kind, title, query)
+      VALUES (?1, 'Home', 1, 'sql', ?1, 'SELECT 1')`, id);
+  }
+  await click(page, 'Arrange');
+  // The second click comes while the first one works, or when another button has taken its place.
+  await twice('Remove One');
+  await shows(page, '#notice span', /is removed/);
+  await twice('Undo');
+  await shows(page, '#notice span', ['The change is undone.']);
+  const { x, y } = await page.getByRole('button', { name: 'Remove One' }).boundingBox();
+  await page.mouse.click(x + 9, y + 9);
+  await page.getByRole('button', { name: 'Remove One' }).waitFor({ state: 'detached' });
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+  await page.getByRole('button', { name: 'Undo' }).evaluate((undo) => [undo.click(), undo.click()]);
+  await eventually(async () => assert.deepEqual(await panels(), ['One', 'Two']));
+  await shows(page, '#notice span', ['The change is undone.']);
+
+  const describe = (body) => send(home, 'POST', 'v1/metadata', body);
+  const hall = { stream: 'air', device: 'home', tags: { room: 'hall' } };
+  await describe({ ...hall, field: '', label: 'Climate' });
+  await describe({ ...hall, field: 'open', states: { true: 'Open', false: 'Shut' }, position: 0 });
+  await describe({ stream: 'water', field: 'total', kind: 'counter' });
+  await send(home, 'POST', 'v1/exchanges',
+    { stream: 'water', field: 'total', from: start * 1000, to: Date.now() * 1000 });
+  await send(home, 'PUT', 'v1/rules/odd', { scope: 'fleet', condition: 'SELECT 1 AS value WHERE 0' });
+  await page.goto(`${home.url}#/explore?stream=air&field=temperature&node=${home.id}&tag.room=hall`);
+  await click(page, 'Delete values');
+  await click(page, 'Preview the deletion');
+  await click(page, 'Delete 1 value');
+
+  // Somebody else undoes the deletion first.
+  const other = await browser.signedIn(home, { name: 'ada', path: '#/events', timezoneId: 'Europe/Berlin' });
+  await other.getByRole('button', { name: /^Undo: / }).click();
+  await shows(other, 'dialog p', /^deleted temperature of Climate on home from [\d: -]+ until /);
+  await click(other, 'Undo the correction');
+  await shows(other, '.timeline-text', /ada undid a correction/);
+  await click(page, 'Undo');
+  await shows(page, '#notice span', ['The change is undone.']);
+
+  for (const line of [/described Climate/, /described open of Climatestates .*true = Open.*; shown first/,
+    /marked the step of total of water at [\d: -]+ as the exchange of a meter/, /the rule odda query/,
+    /where temperature is at least [\d.]+/]) await shows(other, '.timeline-text', line);
+  assert.doesNotMatch((await other.locator('.timeline-text').allTextContents()).join('\n'),
+    /SELECT|NULL|fleet_|@exchange|[{}]|[\da-f]{8}|T\d\d:/);
+  await isAccessible(other);
 }, { alone: true });
 
 scenario('Events releases and discards a segment of a hostile node', async (fleet, browser) => {

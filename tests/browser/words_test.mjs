@@ -108,7 +108,7 @@ scenario('a device joins with a code, and a program signs in with a token', asyn
   await page.locator('[aria-label="Join codes"] td').first().waitFor();
   await reader.read('access');
   await page.getByRole('link', { name: 'Events' }).click();
-  await page.getByText('added the join code').first().waitFor();
+  await page.getByText('added a join code').first().waitFor();
   await reader.read('events');
   assert.deepEqual([...reader.found], []);
 }, { alone: true });

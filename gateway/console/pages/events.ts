@@ -1,13 +1,15 @@
 // The Events page: one timeline of who changed what and what happened.
 import { Rows, records, request, session } from "../api";
-import { ask, confirmingPost, field, notify, select } from "../dialog";
+import { catalog } from "../chart_query";
+import { ask, confirmingPost, field, notify, select, unlessUndone } from "../dialog";
 import { button, fill, h, heading, muted, placeholder, update } from "../dom";
 import { isAlone, members, nameOf } from "../fleet";
 import { SECOND, count, number } from "../format";
+import { loadMetadata } from "../metadata";
 import { Page } from "../page";
 import "./events.css";
 import { evidence } from "./evidence";
-import { Entry, timeline } from "./timeline";
+import { Entry, detailOf, timeline } from "./timeline";
 
 const STEP = 100, SHOWN_MAX = 1000;
 
@@ -27,18 +29,18 @@ const FILTERS: [name: string, label: string, kinds: string[]][] = [
 ];
 const ONLY_IN_FLEETS = ["devices", "settings", "commands", "updates"];
 
-interface Correction { id: string; state: string; description: string; readings: number | null }
+interface Correction { id: string; state: string; readings: number | null }
 
-function askToUndo({ id, description, readings }: Correction, onChange: () => unknown) {
+function askToUndo(entry: Entry, { id, readings }: Correction, onChange: () => unknown) {
   const reason = h("input", { maxlength: 250 });
   ask({
-    title: "Undo this correction?", action: "Undo the correction",
-    body: [h("p", {}, h("code", {}, description)),
+    title: "Undo this correction?", action: "Undo the correction", subject: id,
+    body: [h("p", {}, detailOf(entry)),
       readings !== null &&
         h("p", {}, `It affected ${count(readings, "reading")} when it was made.`),
       field("Reason (optional)", reason)],
     submit: async () => {
-      await confirmingPost("v1/corrections/undo")({ id, reason: reason.value });
+      await confirmingPost("v1/corrections/undo")({ id, reason: reason.value }).catch(unlessUndone);
       notify("The correction is undone.");
       onChange();
     },
@@ -102,8 +104,8 @@ export function events(page: Page) {
 
   const footer = h("div", { class: "row" });
   let entries: Entry[] = [], corrections: Correction[] = [];
-  const undo = ({ subject }: Entry) =>
-    askToUndo(corrections.find(({ id }) => id === subject)!, load.now);
+  const undo = (entry: Entry) =>
+    askToUndo(entry, corrections.find(({ id }) => id === entry.subject)!, load.now);
   const load = page.task(async () => {
     const kinds = FILTERS.find(([name]) => name === kind.value)![2].map(each => ["kind", each]);
     const filters = [...kinds, ["node", node], ["text", text.value.trim()], ["before", before]]
@@ -114,6 +116,8 @@ export function events(page: Page) {
     if (session.may_manage && found.some(entry => entry.kind === "correction")) {
       corrections = records(await request<Rows>("GET", "v1/corrections"));
     }
+    const [streams] = found.some(entry => entry.kind === "metadata")
+      ? await Promise.all([catalog(), loadMetadata()]) : [];
     entries = found;
     const undoable =
       new Set(corrections.filter(each => each.state === "active").map(each => each.id));
@@ -124,7 +128,7 @@ export function events(page: Page) {
         "In a fleet of this size, outages and problems below " +
         `${2 * answer.poll_interval_seconds} s may be absent here. ` +
         "A rule for missing readings finds such outages."),
-      timeline(entries, { opened, undoable, undo, hasOlder: answer.truncated }),
+      timeline(entries, { opened, undoable, undo, streams, hasOlder: answer.truncated }),
       entries.length === 0 && (filters.length > 0
         ? placeholder("No event matches", "Choose another kind, or search for something else.")
         : placeholder("Nothing has happened yet", "Changes, alerts and problems appear here.")));

@@ -1,9 +1,12 @@
 // Turns the rows of GET /v1/timeline into sentences, by day.
 import { session } from "../api";
+import { Catalog } from "../chart_query";
 import { hasCells } from "../device_groups";
 import { Child, button, h, icon, muted, prose } from "../dom";
 import { isAlone, members, nameOf, now } from "../fleet";
 import { DAY, count, moment, withLocalTimes } from "../format";
+import { describe, describedStreams, fieldLabel, sensorLabel } from "../metadata";
+import { Tags } from "../tags";
 
 export interface Entry {
   time: number; cursor: string; kind: string; action: string; severity: string; node: string;
@@ -52,8 +55,25 @@ function scopeText({ scope, node, device }: Entry, tab: string): Child {
   return named.length === 1 ? deviceLink(named[0].id, name, tab) : h("b", {}, name);
 }
 
+// Names the subject of a change of metadata, which is like "air.temperature{room=hall}". `step` is
+// the time of a counter's marked step.
+function described({ subject, scope, node }: Entry, streams?: Catalog) {
+  const [, path, list = ""] = /^(.*?)(?:\{(.*)\})?$/s.exec(subject)!;
+  const all: Tags = Object.fromEntries(list.split(", ").filter(Boolean).map(tag => tag.split(/=(.*)/s)));
+  const { "@exchange": step, ...tags } = all, { _db, ...shown } = tags;
+  const stream = [...streams?.keys() ?? [], ...describedStreams()]
+    .filter(each => `${path}.`.startsWith(`${each}.`)).sort().pop() ?? path;
+  const name = path.slice(stream.length + 1), values = Object.values(shown).join(", ");
+  const device = node || [...members.keys()].find(id => `device:${nameOf(id)}` === scope) || "";
+  const sensor = sensorLabel(stream, device, tags) || (values ? `${stream} (${values})` : stream);
+  const field = streams?.get(stream)?.find(each => each.name === name);
+  const label = field ? fieldLabel(describe(stream, device, tags, field)) : name;
+  return { name: [label && [h("b", {}, label), " of "], h("b", {}, sensor)],
+    step: step ? parseInt(step.split("/")[1]) / 1000 : undefined };
+}
+
 // Returns what an entry says. `many` replaces the device or scope, for a run of entries.
-function sentence(entry: Entry, many?: string): Child {
+function sentence(entry: Entry, streams?: Catalog, many?: string): Child {
   const { kind, action, subject, detail } = entry;
   const [, input, password] = kind === "setting" && /^input\.([^.]+)(\.password)?$/.exec(subject) || [];
   const tab = input ? "sensors" : kind === "setting" ? "settings" : kind === "command" ? "commands" : "";
@@ -73,6 +93,21 @@ function sentence(entry: Entry, many?: string): Child {
     return [user, action === "removed" || detail === "false" ? " removed " : " saved ",
       password && "the password of ", "the input ", h("b", {}, input), scope("for")];
   }
+  if (kind === "setting" && subject === "tables.enabled" && action === "set") {
+    return [user, ` turned ${detail === "true" ? "on" : "off"} the tables`, scope("for")];
+  }
+  if (kind === "setting" && subject === "grant of the shared tables") {
+    return [user, action === "set" ? " granted the tables" : " ended the grant of the tables",
+      scope(action === "set" ? "to" : "for")];
+  }
+  if (kind === "metadata") {
+    const { name, step } = described(entry, streams), place = !isAlone() && scope("on");
+    if (!step) return [user, action === "set" ? " described " : " reset the description of ", name, place];
+    return [user, action === "set" ? " marked" : " took back the mark of", " the step of ", name, place,
+      ` at ${moment(step)}`,
+      action === "set" && (detail === "consumption" ? " as consumption" : " as the exchange of a meter")];
+  }
+  const kept = subject === "*" ? "all readings" : h("b", {}, subject);
   switch (`${kind} ${action}`) {
     case "setting set": return [user, " set ", code(subject), " to ", code(detail), scope("for")];
     case "setting removed": return [user, " removed the setting ", code(subject), scope("for")];
@@ -93,10 +128,8 @@ function sentence(entry: Entry, many?: string): Child {
     case "correction made": return [user, " corrected readings"];
     case "correction undone": return [user, " undid a correction"];
     case "correction purged": return [user, " purged deleted readings"];
-    case "metadata set": return [user, " described ", code(subject), scope("on")];
-    case "metadata removed": return [user, " reset the description of ", code(subject), scope("on")];
-    case "retention set": return [user, " set the retention of ", code(subject)];
-    case "retention removed": return [user, " removed the retention policy for ", code(subject)];
+    case "retention set": return [user, " set the retention of ", kept];
+    case "retention removed": return [user, " removed the retention policy for ", kept];
     case "revocation revoked":
       return [entry.requested_by ? user : "The fleet's authority", " revoked ", device];
     case "label added": return [user, " gave the label ", code(subject), " to ", device];
@@ -128,20 +161,21 @@ function sentence(entry: Entry, many?: string): Child {
   }
   if (kind === "channel") return [user, ` ${action} the channel `, h("b", {}, subject)];
   if (kind === "user") return [user, ` ${action} the user `, h("b", {}, subject)];
-  if (kind.endsWith("token")) return [user, ` ${action} the ${kind === "token" ? kind : "join code"} `, code(subject)];
+  if (kind === "token") return [user, ` ${action} the token `, h("b", {}, subject)];
+  if (kind === "join_token") return [user, ` ${action} a join code`];
   if (kind !== "rollout") return [`${kind} ${action} ${subject}`];
   if (action === "stopped" && !entry.requested_by) return [rollout("A rollout"), " stopped"];
   return [user, ` ${action} `, rollout("a rollout"), scope("to")];
 }
 
 // Returns the second line of an entry.
-function detailOf({ kind, action, detail }: Entry): Child {
-  if (["setting set", "command sent", "replacement made"].includes(`${kind} ${action}`)) return "";
+export function detailOf({ kind, action, subject, detail }: Entry): Child {
+  const told = ["setting set", "command sent", "replacement made", "member joined"];
+  if (told.includes(`${kind} ${action}`) || kind === "metadata" && subject.includes("@exchange=")) return "";
   if (kind === "device" && action === "appeared") return detail && hasCells() && `in the cell ${detail}`;
-  if (kind === "correction") {
-    return withLocalTimes(detail).replace(/\b[\da-f]{32}\b/g, id => (members.has(id) ? nameOf(id) : id));
-  }
-  return kind === "problem" ? prose(detail) : detail;
+  const text = withLocalTimes(detail)
+    .replace(/\b[\da-f]{32}\b/g, id => (members.has(id) ? nameOf(id) : id));
+  return kind === "problem" ? prose(text) : text;
 }
 
 function line(entry: Entry, text: Child, detail: Child, control?: Child) {
@@ -181,17 +215,18 @@ interface Options {
   opened: Set<string>;  // the cursors of the entries whose runs the user has opened
   undoable: Set<string>;  // the ids of the active corrections
   undo: (entry: Entry) => unknown;
+  streams?: Catalog;  // needed for entries about metadata, as is loadMetadata()
   hasOlder: boolean;
 }
 
 // Returns a section for each day. `entries` has the newest first.
-export function timeline(entries: Entry[], { opened, undoable, undo, hasOlder }: Options) {
+export function timeline(entries: Entry[], { opened, undoable, undo, streams, hasOlder }: Options) {
   const single = (entry: Entry) => {
     const mayUndo = session.may_manage && entry.kind === "correction" && entry.action === "made" &&
       undoable.has(entry.subject);
     return h("li", { class: "timeline-line", "data-cursor": entry.cursor },
-      line(entry, sentence(entry), detailOf(entry), mayUndo &&
-        button("Undo", () => undo(entry), { "aria-label": `Undo: ${entry.detail}` })));
+      line(entry, sentence(entry, streams), detailOf(entry), mayUndo &&
+        button("Undo", () => undo(entry), { "aria-label": `Undo: ${detailOf(entry)}` })));
   };
   const folded = (run: Entry[]) => {
     const devices = new Set(run.map(entry => entry.node || entry.scope)).size;
@@ -201,7 +236,7 @@ export function timeline(entries: Entry[], { opened, undoable, undo, hasOlder }:
       ((target as HTMLDetailsElement).open ? opened.add(cursor) : opened.delete(cursor)));
     // A summary is a button, so it must not contain links.
     const text = h("span", {},
-      sentence(run[0], devices > 1 ? least + count(devices, "device") : undefined)).textContent;
+      sentence(run[0], streams, devices > 1 ? least + count(devices, "device") : undefined)).textContent;
     const open = run.some(({ cursor }) => opened.has(cursor));
     return h("li", {}, h("details", { ontoggle, open },
       h("summary", { class: "timeline-line" },
