@@ -107,9 +107,8 @@ void read_interest(config::Table& root, config::Table& node, const security::Mem
   out.interest = name == "fleet"  ? InterestScope::fleet
                  : name == "cell" ? InterestScope::cell
                                   : InterestScope::own;
-  out.tables = root.has("tables");
-  // Mark the section [tables] as read. It has no settings: its presence enables shared tables.
-  (void)root.table("tables");
+  config::Table tables = root.table("tables");
+  out.tables = tables.boolean("enabled", root.has("tables"));
   const std::size_t follows_max = replication::kFollowsMax - (out.tables ? 1 : 0);
   for (config::Table& table : root.tables("follow")) {
     if (member != nullptr && !mirror)

@@ -189,8 +189,8 @@ Result<DesiredMessage> open_message(ByteView bytes, const Recipient& recipient) 
 }
 
 Result<void> check_setting_key(std::string_view key) {
-  const std::vector<std::string> sections{"input",   "track", "stream", "storage",
-                                          "archive", "log",   "broker", "link"};
+  const std::vector<std::string> sections{"input", "track",  "stream", "storage", "archive",
+                                          "log",   "broker", "link",   "tables"};
   const std::vector<std::string> link_keys{"link.send_interval", "link.budget", "link.billing_day",
                                            "link.disconnect", "link.catch_up_rate"};
   const auto refuse = [&](const std::string& why) {
@@ -210,8 +210,9 @@ Result<void> check_setting_key(std::string_view key) {
     return refuse("write a key like input.host.interval");
   const std::string_view section = key.substr(0, key.find('.'));
   if (section == key || std::ranges::count(sections, section) == 0)
-    return refuse("a key begins with input, track, stream, storage, archive, log, broker or link" +
-                  config::did_you_mean(section, sections));
+    return refuse(
+        "a key begins with input, track, stream, storage, archive, log, broker, link or tables" +
+        config::did_you_mean(section, sections));
   // The other keys of [link] name programs.
   if (key.starts_with("link.") && std::ranges::count(link_keys, key) == 0)
     return refuse(

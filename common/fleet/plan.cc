@@ -8,6 +8,7 @@
 #include "common/base/problems/problem.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/micro_devices.h"
+#include "common/fleet/tables_setting.h"
 
 namespace dunlin::fleet {
 
@@ -291,6 +292,8 @@ DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
     return {settings_from(kept->report.data), kept->report.number};
   for (const auto& [key, setting] : deciding_settings(*this, device))
     state.settings[key] = *setting.second;
+  // One key that an agent does not know would make it refuse all its settings.
+  if (!knows_tables_setting(device)) state.settings.erase(kTablesSetting);
   for_settings_of(*this, device, [&](const std::string&, const Setting& setting) {
     state.settings_time = std::max(state.settings_time, setting.time);
   });

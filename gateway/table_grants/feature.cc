@@ -1,5 +1,5 @@
 // Gives the shared tables of a fleet with customers only to the devices that the owner has named
-// (docs/internals/tables.md, "Grants").
+// (docs/internals/tables.md, "Grants"), and lists the devices that lack the tables.
 #include "gateway/feature.h"
 
 #include <atomic>
@@ -15,6 +15,8 @@
 #include "common/base/telemetry/rate_limit.h"
 #include "common/base/time/wall_clock.h"
 #include "common/fleet/fleet_tables.h"
+#include "common/fleet/micro_devices.h"
+#include "common/fleet/tables_setting.h"
 #include "common/inputs/settings/settings_check.h"
 #include "gateway/manage/controller.h"
 #include "gateway/manage/plan_endpoints.h"
@@ -167,6 +169,40 @@ Result<SqlResult> list_grants(const Context& context) {
   return out;
 }
 
+// Returns why an agent that does not announce the tables has none.
+std::string cause_of_no_tables(const FleetView& view, const fleet::Device& device) {
+  if (is_micro(device)) return "microcontroller";
+  if (!device.version.empty() && !device.managed) return "unmanaged";
+  if (!fleet::knows_tables_setting(device)) return "outdated";
+  const fleet::DesiredState desired = view.plan.desired_for(device, utc_now());
+  const auto setting = desired.settings.find(fleet::kTablesSetting);
+  if (setting == desired.settings.end()) return "off";
+  if (setting->second != "true") return "turned_off";
+  const fleet::Device::Heard* const heard = device.heard("settings");
+  const bool refuses = heard != nullptr && heard->report.number == desired.settings_time &&
+                       (heard->report.state == "refused" || heard->report.state == "reverted");
+  return refuses ? "refused" : "waiting";
+}
+
+// Leaves out the agents that this gateway has not heard since its start, because it cannot tell.
+Result<SqlResult> list_lacking(const Context& context, Controller& controller) {
+  const std::set<NodeId> ungranted = context.node().refused_tables();
+  const node::NodeReport report = context.node().gaps_report();
+  SqlResult out{{"node", "cause"}, {}};
+  DUNLIN_TRY(controller.read_devices([&](const FleetView& view) {
+    for (const replication::NodeStatus& each : report.nodes) {
+      const auto device = view.devices.find(each.node);
+      if (device == view.devices.end() || device->second.replaced || each.speaks == nullptr)
+        continue;
+      if (std::ranges::count(each.speaks->capabilities, replication::kKeepsTables) == 0)
+        out.rows.push_back({each.node.to_string(), cause_of_no_tables(view, device->second)});
+      else if (ungranted.contains(each.node))
+        out.rows.push_back({each.node.to_string(), "not_granted"});
+    }
+  }));
+  return out;
+}
+
 Problem lack_of_grant(const NodeId& device) {
   Problem problem = make_problem("tables_not_granted",
                                  "The device wants the shared tables, but gets no changes, because "
@@ -194,6 +230,10 @@ Result<void> start_table_grants(Context& context) {
                  Permission::admin);
   context.route("GET", "/v1/table-grants", Permission::read,
                 [&context](const http::Request&) { return respond(list_grants(context)); });
+  context.route("GET", "/v1/devices/without-tables", Permission::read,
+                [&context, controller = context.find<Controller>()](const http::Request&) {
+                  return respond(list_lacking(context, *controller));
+                });
   return {};
 }
 

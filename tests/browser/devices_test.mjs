@@ -219,3 +219,31 @@ scenario('one machine shows its own inputs, without the words of a fleet', async
   assert.doesNotMatch(texts.join(), /cell|gateway|broker/i);
   await isAccessible(page);
 }, { alone: true });
+
+scenario("a device's header is readable on a phone, in each state", async (fleet, browser) => {
+  const server = await fleet.server();
+  const name = 'greenhouse-behind-the-old-barn-north-east-corner-17';
+  const token = fleet.dunlin('fleet', 'token', name, '--dir', 'server/authority').trim();
+  const agent = fleet.launch('agent', `${process.env.DUNLIN_BIN}/dunlin`,
+    ['join', token, '--dir', 'agent', '--foreground']);
+  const page = await browser.signedIn(server, { path: '#/devices', phone: true, timezoneId: 'Europe/Berlin' });
+  await page.getByRole('link', { name }).click();
+  async function isReadable(state) {
+    await shows(page, '.device-title .badge', state);
+    assert.deepEqual(await page.locator('.heading :is(h1, a, button, .badge)').evaluateAll((all) => {
+      const boxes = all.map((each) => each.getBoundingClientRect());
+      const covers = (a, b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+      return all.filter((_, n) => boxes[n].height > 100 || boxes.some((other) => covers(boxes[n], other)))
+        .map((each) => each.textContent);
+    }), []);
+    await isAccessible(page);
+    await page.screenshot({ path: `shots/device-header-${await page.locator('.device-title .badge').textContent()}.png` });
+  }
+  await page.getByRole('button', { name: 'Revoke' }).waitFor();
+  await isReadable(/^(?!Offline)\w/);
+  agent.kill();
+  await isReadable(['Offline']);
+  await click(page, 'Revoke');
+  await click(page, 'Revoke the device');
+  await isReadable(['Revoked']);
+}, { alone: true });

@@ -16,6 +16,8 @@ namespace {
 
 constexpr std::size_t kWritesMax = 2;
 constexpr std::size_t kCurrentReadsMax = 2;
+constexpr std::string_view kTurnOnTables =
+    "turn them on under Tables in the console, or add [tables] to its configuration";
 
 bool wants_originals(const http::Request& request) {
   return request.parameter("original").value_or("false") != "false";
@@ -121,7 +123,7 @@ http::Response Queries::stream(const http::Request& request, QueryPool::Kind kin
 
 http::Response Queries::no_tables() {
   return http::problem(404, tables::kNoTables, "Not Found",
-                       "this node keeps no tables; add [tables] to its configuration");
+                       "this node keeps no tables; " + std::string(kTurnOnTables));
 }
 
 http::Response Queries::write(const std::function<http::Response()>& handler) {
@@ -189,12 +191,19 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
   }
   const std::optional<std::string> limit = request.parameter("limit");
   const bool saved = request.parameter("saved") == "true";
+  const auto explained = [has_tables = tables != nullptr](Error error) {
+    if (!has_tables && error.reason == query::kNoSuchTable)
+      error.context +=
+          "; this device keeps no shared tables, so if you mean one, " + std::string(kTurnOnTables);
+    return error;
+  };
   if (!limit) {
     return stream(request, QueryPool::Kind::other,
-                  [read = *sql, saved](query::Reader& reader, ResultStream& out) {
+                  [read = *sql, saved, explained](query::Reader& reader, ResultStream& out) {
                     reader.run_saved_sql(saved);
                     reader.use_zone(read.zone);
-                    return reader.stream_rows(read.sql, read.values, out.rows());
+                    const Result<void> sent = reader.stream_rows(read.sql, read.values, out.rows());
+                    return sent.ok() ? sent : Result<void>(explained(sent.error()));
                   });
   }
   const auto rows_max = static_cast<std::size_t>(std::strtoull(limit->c_str(), nullptr, 10));
@@ -205,7 +214,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
   const bool always = request.parameter("completeness") == "always";
   return pool_.submit(QueryPool::Kind::other,
                       [this, always, originals = wants_originals(request), read = *sql, rows_max,
-                       saved, types = place_of_types(request)](
+                       saved, explained, types = place_of_types(request)](
                           query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
                         ResultStream result(query::RowWriter::Format::json, out, stop);
                         if (const auto shown = reader.show_originals(originals); !shown.ok())
@@ -215,7 +224,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
                         reader.use_zone(read.zone);
                         const Result<query::Table> table =
                             reader.query(read.sql, read.values, {.rows_max = rows_max});
-                        if (!table.ok()) return result.finish(table.error());
+                        if (!table.ok()) return result.finish(explained(table.error()));
                         result.rows().show_types(types);
                         result.rows().describe(reader.column_types());
                         result.rows().begin(table->columns);

@@ -10,7 +10,7 @@ import { changeSetting } from "./device_settings";
 // A row of GET /v1/configuration.
 interface Value { key: string; value: string; source: string; scope: string }
 
-const SETTABLE = /^(track|stream|storage|archive|log|broker|link)\./;
+const SETTABLE = /^(track|stream|storage|archive|log|broker|link|tables)\./;
 const HIDDEN = "***";
 
 // Loads the keys only once the user opens the list, because the device may have to send them.

@@ -53,7 +53,7 @@ export function targetsFor(ids: string[], known: Map<string, Device>): Target[] 
 }
 
 // Returns a text such as "pond", "mast and pond" or "mast, pond, well and 9 more".
-export function namesOf(devices: Device[]) {
+export function namesOf(devices: { node: string }[]) {
   const names = devices.map(({ node }) => node).sort(byName)
     .slice(0, devices.length > 4 ? 3 : 4).map(nameOf);
   const last = devices.length > 4 ? `${number(devices.length - 3)} more` : names.pop();

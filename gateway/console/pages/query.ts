@@ -8,6 +8,7 @@ import { localZone, usesRange } from "../formula";
 import { Page } from "../page";
 import { Range } from "../series";
 import { views } from "../views";
+import { devicesWithoutTables } from "./devices_without_tables";
 import { pin } from "./pin";
 import { sentence } from "./rule_preview";
 import { saveView } from "./save_view";
@@ -102,6 +103,8 @@ export function query(page: Page) {
     if (usesRange(shown)) read(shown).catch(fail);
   });
   const result = new Result(window, page.params.has("chart"));
+  let madeTable = false;
+  const lacking = devicesWithoutTables(page, () => madeTable);
 
   function showTimes() {
     times.hidden = !usesRange(editor.value) && !usesRange(shown);
@@ -126,7 +129,12 @@ export function query(page: Page) {
       async submit() {
         // The dialog has shown the warning of a rename that may change alerts.
         const path = preview?.correction?.warning ? "v1/sql?confirm=true" : "v1/sql";
+        const before = await tables();
         const written = await send<Written>("POST", path, body);
+        page.attempt("tables", async () => {
+          madeTable ||= [...(await tables()).keys()].some(name => !before.has(name));
+          lacking.refresh();
+        });
         update(outcome, `${changesOf(written)} changed`);
         if (written.columns?.length) result.show("", written as Rows);
       },
@@ -215,7 +223,7 @@ export function query(page: Page) {
     h("section", {}, editor, times,
       h("div", { class: "row" },
         button("Run", run, { class: "primary", title: "Ctrl+Enter" }), outcome),
-      result.element),
+      lacking.element, result.element),
     names));
   page.on("readings", catalog.soon);
   page.on("tables", changed => changed.includes("sqlite_schema") && catalog.now());

@@ -4,6 +4,7 @@ import { button, fill, h, muted, placeholder, table, update } from "../dom";
 import { linkTo } from "../fleet";
 import { count, moment, number } from "../format";
 import { Page } from "../page";
+import { devicesWithoutTables } from "./devices_without_tables";
 import { editRow, textOf } from "./row_editor";
 
 const PAGE_ROWS = 50, CONFLICTS_SHOWN = 20;
@@ -95,6 +96,6 @@ export function browse(page: Page) {
   });
 
   search.oninput = () => turnTo(0);
-  fill(page.root, h("h1", {}, "Tables"), tabs, toolbar, list, conflicts);
+  fill(page.root, h("h1", {}, "Tables"), devicesWithoutTables(page).element, tabs, toolbar, list, conflicts);
   page.on("tables", load.soon);
 }

@@ -268,6 +268,7 @@ TEST(NodeConfig, AnAgentMayKeepTables) {
   const ReadConfig read("[tables]\n");
   EXPECT_THAT(read.errors, IsEmpty());
   EXPECT_TRUE(read.options.tables);
+  EXPECT_FALSE(ReadConfig("[tables]\nenabled = false\n").options.tables);
   EXPECT_THAT(ReadConfig("[tables]\nkeep = 1\n").errors, ElementsAre(HasSubstr("keep")));
 }
 
