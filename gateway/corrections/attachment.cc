@@ -233,7 +233,7 @@ class AttachmentPlanner {
           (each.action == Action::rename_field &&
            std::ranges::count(out_.schema.fields, each.old_name, &Field::name) > 0) ||
           (each.action == Action::rename_tag && matches(sensor_.tags, each.tags))) {
-        return cannot_attach("the correction " + each.id + " (" + each.describe() +
+        return cannot_attach("a correction (" + each.describe() +
                              ") would also rename the copied readings");
       }
     }

@@ -451,7 +451,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
   if (found == all.end()) return {Errc::not_found, "there is no correction " + id};
   if (found->purged || found->undone) {
     return {Errc::invalid_argument,
-            "the correction " + id + " was " +
+            std::string("the correction was ") +
                 (found->purged ? "purged, so its readings are gone" : "undone already")};
   }
   if (action == "purge" && (found->action != Correction::Action::remove || found->attaches()))
@@ -464,8 +464,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
     if (!step.belongs_with(*found)) continue;
     if (const Correction* const later = corrections::dependent_of(step, all);
         later && action == "undo") {
-      return {Errc::invalid_argument, "the later correction " + later->id + " (" +
-                                          later->describe() +
+      return {Errc::invalid_argument, "a later correction (" + later->describe() +
                                           ") selects by what this one has changed; undo that one "
                                           "first, or change it back with a new correction"};
     }

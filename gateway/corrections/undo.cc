@@ -109,12 +109,12 @@ Result<void> check_undo(Reader& reader, const std::string& id) {
                      done.error().context};
   }
   if (lost.empty()) return {};
-  return Error{Errc::invalid_argument,
-               "retention has deleted the original readings between " +
-                   utc_second_text(lost.first) + " and " + utc_second_text(lost.last) +
-                   ", so the correction " + id +
-                   " cannot be undone; only a rename can be reversed, by another one",
-               "retention"};
+  return Error{
+      Errc::invalid_argument,
+      "retention has deleted the original readings between " + utc_second_text(lost.first) +
+          " and " + utc_second_text(lost.last) +
+          ", so the correction cannot be undone; only a rename can be reversed, by another one",
+      "retention"};
 }
 
 const Correction* dependent_of(const Correction& correction, const Corrections& all) {

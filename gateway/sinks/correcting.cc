@@ -758,10 +758,10 @@ std::vector<std::string> Correcting::failures() const {
       texts.back() += "; the gateway's log names earlier corrections";
       break;
     }
-    texts.push_back(query::printable(
-        std::string("cannot follow ") + (each->undone ? "the undoing of " : "") +
-        "the correction " + each->id + " (" + each->describe().substr(0, kDescriptionBytesMax) +
-        "), because " + outcome.failure));
+    texts.push_back(query::printable(std::string("cannot follow ") +
+                                     (each->undone ? "the undoing of " : "") + "the correction (" +
+                                     each->describe().substr(0, kDescriptionBytesMax) +
+                                     "), because " + outcome.failure));
   }
   return texts;
 }
@@ -791,7 +791,7 @@ std::string Correcting::screen(const Outcomes& outcomes, const Corrections& corr
     const TimeSpan times = due ? times_of(each) : outcomes.at(each.id).times;
     if (times.last < question.time_min || times.first > question.time_max) continue;
     reason = query::printable((due ? "has not yet followed" : "cannot follow") +
-                              (" the correction " + each.id));
+                              (" the correction of " + utc_second_text(each.time)));
     // An output that only lacks readings has no wrong ones.
     if (each.undone && each.action == Action::remove) continue;
     const std::set<std::string> fields = names_in(each, false);

@@ -38,16 +38,16 @@ void QuotaWatch::add_to(node::NodeReport& report) {
     const bool unknown = each.action == series::Correction::Action::unknown;
     if (const std::string why = series::correction_failure(each.id);
         !why.empty() && !each.undone && !unknown) {
-      report.problems.push_back(
-          make_problem("correction_broken",
-                       "The correction " + foreign_text(each.id) + " has failed: " + why + "."));
+      report.problems.push_back(make_problem(
+          "correction_broken",
+          "The correction of " + utc_second_text(each.time) + " has failed: " + why + "."));
     }
     if (each.undone || !unknown) continue;
     report.problems.push_back(make_problem(
         "correction_broken",
-        "This version cannot read the correction " + foreign_text(each.id) +
-            ", so queries of its streams fail.",
-        {.advice = "Update this device, or run `dunlin correction undo` with that id."}));
+        "This version cannot read a correction, so queries of its streams fail.",
+        {.advice =
+             "Update this device, or undo it under Events or with `dunlin correction undo`."}));
   }
 }
 

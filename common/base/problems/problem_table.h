@@ -170,7 +170,7 @@ inline constexpr ProblemKind kRows[] = {
      "If that tag does not name a sensor, store it as a field, or leave it out."},
     {"readings_repeated", warning, "Find the copies, and delete them by their epoch."},
     {"correction_broken", warning,
-     "Run `dunlin correction undo` with that id, and make one that fits."},
+     "Undo it under Events or with `dunlin correction undo`, and make one that fits."},
     {"table_problem", warning, "Check the definitions with `dunlin table schema`."},
     {"consensus_unavailable", warning,
      "Check that most servers of etcd run, and the url in [consensus]."},

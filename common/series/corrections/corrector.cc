@@ -8,6 +8,7 @@
 
 #include "common/base/problems/problem.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/moved_lineage.h"
 #include "common/core/codec/segment_codec.h"
@@ -171,8 +172,9 @@ struct FailedCorrections {
 Error failure_of(const Correction& correction, const Error& error) {
   if (correction.id.empty() || error.code != Errc::invalid_argument) return error;
   FailedCorrections::all().add(correction.id, foreign_text(error.context, 100));
-  return {Errc::invalid_argument, "the correction " + correction.id + " cannot be applied (" +
-                                      error.context + "); undo it, or ask for the original values"};
+  return {Errc::invalid_argument, "the correction of " + utc_second_text(correction.time) +
+                                      " cannot be applied (" + error.context +
+                                      "); undo it, or ask for the original values"};
 }
 
 bool has_column(const Correction& correction, ColumnKind kind) {
@@ -233,7 +235,7 @@ Result<void> Corrector::pass_over(const Correction& correction, const Catalog::L
   if (read_set_ != nullptr)
     read_set_->warn(Warning::Code::uncorrected,
                     "Some readings stay unchanged by a correction that fails for them:",
-                    correction.id + " (" + why + ")");
+                    "that of " + utc_second_text(correction.time) + " (" + why + ")");
   return {};
 }
 

@@ -1,5 +1,6 @@
 #include "common/series/corrections/resolver.h"
 
+#include "common/base/time/wall_clock.h"
 #include "common/core/codec/cbor.h"
 #include "common/series/rollups/rolled_points.h"
 #include "common/series/rollups/rollup_codec.h"
@@ -582,24 +583,29 @@ Result<std::vector<TaggedHours>> Resolver::read_rollups(const Chunk& chunk) {
     return std::move(body.series);
   }
   DUNLIN_ASSIGN(Corrector::CorrectedRollups found, correct_rollups(*this, *snapshot_.db, chunk));
+  const auto made_at = [&all = snapshot_.catalog->corrections()](const std::string& id) {
+    const auto one = std::ranges::find(all, id, &Correction::id);
+    return one == all.end() ? "an unknown time" : utc_second_text(one->time);
+  };
   for (const std::string& id : found.ignored) {
     snapshot_.read_set.warn(
         Warning::Code::uncorrected,
-        "Retention has left only rollups of some hours, and they cannot follow the correction", id);
+        "Retention has left only rollups of some hours, and they cannot follow the correction of",
+        made_at(id));
   }
   for (const std::string& id : found.doubled) {
     snapshot_.read_set.warn(
         Warning::Code::doubled,
         "Retention has left only rollups of points that were written anew, and they may count "
-        "twice since the undoing of the correction",
-        id);
+        "twice since the undoing of the correction of",
+        made_at(id));
   }
   for (const std::string& id : found.irreversible) {
     snapshot_.read_set.warn(
         Warning::Code::uncorrected,
         "Retention has deleted the original readings of some hours, so they still follow the "
-        "correction",
-        id);
+        "correction of",
+        made_at(id));
   }
   return std::move(found.series);
 }

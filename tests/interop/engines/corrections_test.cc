@@ -151,7 +151,7 @@ class CorrectedSink : public FedByGateway {
     ASSERT_TRUE(await_log("sink_not_corrected"));
     EXPECT_TRUE(eventually([&] { return !problems_of(*gateway_, "sink_not_corrected").empty(); }));
     EXPECT_THAT(gateway_->dunlin({"doctor"}).text, HasSubstr("store cannot follow the correction"));
-    EXPECT_THAT(gateway_->dunlin({"sink", "list"}).text, HasSubstr(hard));
+    EXPECT_THAT(gateway_->dunlin({"sink", "list"}).text, HasSubstr("room LIKE"));
     EXPECT_EQ(charted(), "0 0 incomplete");
     undo(*gateway_, hard);
     EXPECT_SOON(charted(), "23 286");
@@ -287,7 +287,7 @@ TEST_F(CorrectedSink, FilesGetCorrectedLateReadingsAndSayWhatTheyKeep) {
   start_fleet("type = \"files\"\ncompression = \"none\"\ninterval = \"50ms\"\n");
   take(0, 3);
   ASSERT_TRUE(await_metric("readings_total", 4));
-  const std::string id = correct(
+  correct(
       *gateway_,
       R"({"action":"rename_tag","streams":["air"],"tags":{"room":["r1"]},"set":{"room":"'hall'"}})");
   correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"n > 1000"})");
@@ -300,7 +300,7 @@ TEST_F(CorrectedSink, FilesGetCorrectedLateReadingsAndSayWhatTheyKeep) {
     text << std::ifstream(file.path()).rdbuf();
   EXPECT_THAT(text.str(), testing::AllOf(HasSubstr("r1,1\r"), HasSubstr("hall,4\r")));
   const std::string notices = problems_of(*gateway_, "sink_not_corrected");
-  EXPECT_THAT(notices, HasSubstr(id));
+  EXPECT_THAT(notices, HasSubstr("hall"));
   EXPECT_EQ(std::ranges::count(notices, '\n'), 1) << notices;
 }
 
@@ -319,22 +319,24 @@ TEST_F(CorrectedSink, FilesSayThatAnUndoMissesOnlyTheReadingsThatArrivedCorrecte
   const auto says = [&](const std::string& text) {
     return problems_of(*gateway_, "sink_not_corrected").find(text) != std::string::npos;
   };
-  ASSERT_TRUE(eventually([&] { return says(early) && says(late); }));
+  ASSERT_TRUE(eventually([&] { return says("n = 0") && says("n + 100"); }));
   DUNLIN_ASSERT_OK(fleet_->start());
   ASSERT_TRUE(await_metric("readings_total", 4));
   undo(*gateway_, early);
   undo(*gateway_, late);
-  EXPECT_TRUE(eventually([&] { return says("the undoing of the correction " + late); }));
-  EXPECT_FALSE(says(early));
+  EXPECT_TRUE(eventually(
+      [&] { return says("the undoing of the correction (update air set n = n + 100"); }));
+  EXPECT_FALSE(says("n = 0"));
 
   const std::string replayed =
       correct(*gateway_, R"({"action":"update","streams":["air"],"set":{"n":"n + 200"}})");
-  ASSERT_TRUE(eventually([&] { return says(replayed); }));
+  ASSERT_TRUE(eventually([&] { return says("n + 200"); }));
   ASSERT_EQ(gateway_->dunlin({"sink", "replay", "--from", "2020-01-01", "--again", "--yes"}).code,
             0);
   ASSERT_TRUE(await_metric("readings_total", 12));
   undo(*gateway_, replayed);
-  EXPECT_TRUE(eventually([&] { return says("the undoing of the correction " + replayed); }));
+  EXPECT_TRUE(eventually(
+      [&] { return says("the undoing of the correction (update air set n = n + 200"); }));
 }
 
 }  // namespace

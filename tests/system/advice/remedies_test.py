@@ -405,7 +405,8 @@ def test_a_device_with_too_many_streams_is_revoked(server):
 
 def test_broken_corrections_are_undone(rig, link):
     def undo():
-        name = problem(gate, "correction_broken")["cause"].split('"')[1]
+        problem(gate, "correction_broken")
+        [name] = [each["id"] for each in gate.records("/v1/corrections") if each["state"] == "active"]
         gate.dunlin(*advised(gate, "correction_broken", "correction undo"), name)
         ends(gate, "correction_broken")
         shows(gate, "SELECT count(*) FROM notes", [[2]])

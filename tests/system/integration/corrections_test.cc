@@ -192,7 +192,7 @@ TEST_F(LoneGateway, KnowsAnImportedFileAgainAfterItsReadingsWereChanged) {
   EXPECT_THAT(sh("dunlin reading delete house --where '' --yes 2>&1 || true"),
               HasSubstr("is empty"));
   sh("dunlin sql \"INSERT INTO fleet_corrections(id, action) VALUES ('typed', 'erase')\"");
-  EXPECT_THAT(sh("dunlin status || true"), HasSubstr("cannot read the correction"));
+  EXPECT_THAT(sh("dunlin status || true"), HasSubstr("cannot read a correction"));
 }
 
 TEST_F(LoneGateway, UndoesAnImportWhoseStreamWasRenamed) {
