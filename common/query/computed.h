@@ -38,6 +38,7 @@ class ComputedValue {
     bool holds = true;        // a value holds until the next one
     std::string period = {};  // such as "1d" if it has one value for each period
     std::size_t series = 0;
+    std::string unit = {};  // that which the formula gives all its series, or ""
   };
 
   virtual ~ComputedValue() = default;

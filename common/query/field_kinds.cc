@@ -1,5 +1,7 @@
 #include "common/query/field_kinds.h"
 
+#include "common/core/log/field_metadata.h"
+
 namespace dunlin::query {
 
 namespace {
@@ -86,6 +88,19 @@ std::set<FieldKind> FieldKinds::possible(const Selector& selector) {
   }
   if (kinds.empty()) kinds.insert(FieldKind::measurement);
   return kinds;
+}
+
+Field declared_field(const Catalog& catalog, const Catalog::Stream& stream, const std::string& node,
+                     const std::string& name) {
+  Field declared{name};
+  for (const Catalog::Log* const log : catalog.logs_of_device(node)) {
+    for (const std::uint64_t id : Catalog::definitions_of(stream, *log)) {
+      for (const Field& each : log->definitions->at(id)->fields) {
+        if (each.name == name) merge_metadata(declared, each);
+      }
+    }
+  }
+  return declared;
 }
 
 }  // namespace dunlin::query

@@ -31,4 +31,8 @@ class FieldKinds {
   std::map<std::vector<const Catalog::Shape*>, std::vector<Field>> declared_;
 };
 
+// Returns a field of a stream as a device declares it, with its newest unit. `node` is the id.
+Field declared_field(const Catalog& catalog, const Catalog::Stream& stream, const std::string& node,
+                     const std::string& name);
+
 }  // namespace dunlin::query

@@ -188,6 +188,14 @@ paths:
       parameters: [{name: formula, in: query, schema: {type: string}}]
       responses: *rows
 
+  /v1/free-name:
+    get:
+      operationId: suggestName
+      tags: [readings, gateway]
+      summary: Suggests a name for a new computed value.
+      parameters: [{name: like, in: query, schema: {type: string}, example: Order}]
+      responses: *rows
+
   /v1/aggregates:
     get:
       operationId: listAggregates
@@ -890,6 +898,7 @@ paths:
                 position: {type: integer, nullable: true, minimum: 0, maximum: 10000}
                 room: {type: string, nullable: true}
                 retired: {type: boolean, nullable: true}
+                expected: {type: object, description: The former values of the members that change.}
       responses: *object
   /v1/exchanges:
     post:

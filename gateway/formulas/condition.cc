@@ -6,6 +6,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/query/aggregate_scan.h"
 #include "common/query/views.h"
+#include "gateway/formulas/formula_units.h"
 #include "gateway/formulas/tracks.h"
 
 namespace dunlin::formulas {
@@ -323,7 +324,8 @@ Result<std::string> checked_condition(query::Reader& reader, std::string text,
         origin_of(reader, name).value_or(Origin::nothing) != Origin::view)
       return refusal("no series of " + name + " has values and fits its selector");
   }
-  DUNLIN_TRY(pair_up(formula, members));
+  DUNLIN_ASSIGN(std::vector<Pair> pairs, pair_up(formula, members));
+  DUNLIN_TRY(settle_units(formula, members, pairs));
   const std::vector<std::size_t> lone = lone_operands(formula, members);
   for (auto each = lone.rbegin(); each != lone.rend(); ++each) {
     const Member& only = members[*each][0];
@@ -345,7 +347,9 @@ Result<query::Table> test_condition(query::Reader& reader, const Formula& formul
   DUNLIN_ASSIGN(const std::vector<Present> operands, read_operands(reader, formula, at));
   std::vector<Members> members;
   for (const Present& each : operands) members.push_back(each.members);
-  DUNLIN_ASSIGN(const std::vector<Pair> pairs, pair_up(formula, members));
+  DUNLIN_ASSIGN(std::vector<Pair> pairs, pair_up(formula, members));
+  if (const Result<void> fit = settle_units(formula, members, pairs); pairs.empty())
+    DUNLIN_TRY(fit);
   query::Table table{{"no_data", "device", "node", "tags"}, {}};
   // An alert has room for 80 bytes of values.
   const std::size_t name_max = formula.sides.size() == 1 ? 56 : 26;

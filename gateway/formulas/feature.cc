@@ -8,6 +8,7 @@
 #include "common/api/precondition.h"
 #include "common/api/read/queries.h"
 #include "common/api/request_body.h"
+#include "common/base/text/text.h"
 #include "common/expression/spelling.h"
 #include "common/query/sql/samples_table.h"
 #include "gateway/formulas/value.h"
@@ -40,6 +41,7 @@ Result<std::string> checked(series::Snapshot& context, const std::string& name, 
   if (reads_value(context, value, name)) return refusal(name + " would read itself");
   DUNLIN_TRY(formulas::check_for_saving(context, value.formula));
   DUNLIN_ASSIGN(const formulas::Plan* const plan, value.plan(context));
+  if (!plan->misfit.empty()) return refusal(plan->misfit);
   for (std::size_t i = 0; i < plan->members.size(); ++i) {
     if (plan->members[i].empty())
       return refusal("no series of " + value.formula.operands[i].name +
@@ -50,6 +52,51 @@ Result<std::string> checked(series::Snapshot& context, const std::string& name, 
       periods.bucket > series::kHourMicros)
     return checked(context, name, text + " in " + zone, "");
   return text;
+}
+
+// Returns whether SQL and formulas take a name without quotes.
+bool is_plain_name(const std::string& name) {
+  return name.size() <= 64 && query::has_plain_table(name) && name[0] > '9' &&
+         name.find_first_not_of("abcdefghijklmnopqrstuvwxyz_0123456789") == name.npos &&
+         sqlite3_keyword_check(name.data(), static_cast<int>(name.size())) == 0;
+}
+
+// Returns the types of the tables, views and indexes of SQL, by their names in lower case.
+Result<std::map<std::string, std::string>> names_in_sql(query::Reader& reader) {
+  DUNLIN_ASSIGN(const query::Table found,
+                reader.query("SELECT lower(name), type FROM tables.sqlite_schema UNION ALL"
+                             " SELECT lower(name), type FROM main.sqlite_schema UNION ALL"
+                             " SELECT lower(name), type FROM temp.sqlite_schema"));
+  std::map<std::string, std::string> types;
+  for (const SqlValues& row : found.rows)
+    types.emplace(std::get<std::string>(row[0]), std::get<std::string>(row[1]));
+  return types;
+}
+
+// Returns a name like `wish` for a new computed value, such as my_order for "Order".
+Result<query::Table> free_name(query::Reader& reader, const std::string& wish) {
+  std::string base;
+  for (const char c : lower(wish).substr(0, 52)) {
+    if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')) {
+      base += c;
+    } else if (!base.empty() && !base.ends_with('_')) {
+      base += '_';
+    }
+  }
+  if (base.ends_with('_')) base.pop_back();
+  if (base.empty()) base = "computed";
+  // The name must also be plain with a number, which stream_2 is not.
+  if (!is_plain_name(base) || !is_plain_name(base + "_2")) base = "my_" + base;
+  DUNLIN_ASSIGN(const auto taken, names_in_sql(reader));
+  std::string name = base;
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
+    for (int number = 2; taken.contains(name) || context.computed->formulas().contains(name) ||
+                         context.catalog->tables().contains("stream_" + name);
+         ++number)
+      name = base + "_" + std::to_string(number);
+    return Result<void>();
+  }));
+  return query::Table{{"name"}, {SqlValues{name}}};
 }
 
 std::mutex formula_edits;  // held from the check of a precondition to the write
@@ -69,20 +116,13 @@ Result<json> put_formula(const Context& context, const fleet::PlanWriter& plan,
   const api::Precondition expected(body);
   const auto zone = body.get<std::string>("timezone", local_zone_name());
   body.require(
-      name.size() <= 64 && query::has_plain_table(name) && name[0] > '9' &&
-          name.find_first_not_of("abcdefghijklmnopqrstuvwxyz_0123456789") == name.npos &&
-          sqlite3_keyword_check(name.data(), static_cast<int>(name.size())) == 0,
+      is_plain_name(name),
       "the name has up to 64 small letters, digits and '_', begins with no digit, and is no "
       "word of SQL");
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
-  DUNLIN_ASSIGN(const query::Table taken,
-                reader.query("SELECT type FROM tables.sqlite_schema WHERE name = ?1 UNION ALL"
-                             " SELECT type FROM main.sqlite_schema WHERE name = ?1 UNION ALL"
-                             " SELECT type FROM temp.sqlite_schema WHERE name = ?1",
-                             SqlValues{name}));
-  if (!taken.rows.empty())
-    return refusal("a " + std::get<std::string>(taken.rows[0][0]) + " has the name " + name);
+  DUNLIN_ASSIGN(const auto taken, names_in_sql(reader));
+  if (taken.contains(name)) return refusal("a " + taken.at(name) + " has the name " + name);
   DUNLIN_TRY(
       reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& snapshot) -> Result<void> {
         DUNLIN_ASSIGN(text, checked(snapshot, name, text, zone));
@@ -114,7 +154,7 @@ std::optional<SqlValues> describe(series::Snapshot& context, const std::string& 
   if (value.ok() && *value == nullptr) value = refusal("a stream of the same name hides it");
   const auto traits = value.ok() ? (*value)->traits(context) : value.error();
   if (is_limited && (!traits.ok() || traits->series == 0)) return std::nullopt;
-  if (!traits.ok()) return SqlValues{name, text, {}, {}, "[]", "[]", traits.error().context};
+  if (!traits.ok()) return SqlValues{name, text, {}, {}, "[]", "[]", traits.error().context, {}};
   std::vector<std::string> tags;
   for (const series::Catalog::Column& each : (*value)->stream.columns) {
     if (each.is_tag) tags.push_back(each.name);
@@ -125,12 +165,14 @@ std::optional<SqlValues> describe(series::Snapshot& context, const std::string& 
                    traits->period.empty() ? SqlValue() : traits->period,
                    list_of(tags),
                    list_of((*value)->reads),
-                   {}};
+                   {},
+                   traits->unit.empty() ? SqlValue() : traits->unit};
 }
 
 Result<query::Table> list_formulas(query::Reader& reader,
                                    const std::optional<std::string>& unsaved) {
-  query::Table table{{"name", "formula", "kind", "period", "tags", "streams", "problem"}, {}};
+  query::Table table{{"name", "formula", "kind", "period", "tags", "streams", "problem", "unit"},
+                     {}};
   DUNLIN_TRY(reader.scan(std::chrono::seconds(20), [&](series::Snapshot& context) {
     using Formulas = std::map<std::string, std::string>;
     for (const auto& [name, text] : unsaved ? Formulas{{query::kFormulaSign + *unsaved, *unsaved}}
@@ -152,6 +194,12 @@ Result<void> start_formulas(Context& context) {
     });
   };
   context.route("GET", "/v1/formulas", Permission::read_own, list, {"formula"});
+  const auto suggest = [&queries = api_of(context).queries()](const http::Request& request) {
+    return queries.answer([wish = request.parameter("like").value_or("")](query::Reader& reader) {
+      return free_name(reader, wish);
+    });
+  };
+  context.route("GET", "/v1/free-name", Permission::read, suggest, {"like"});
   return {};
 }
 

@@ -136,12 +136,7 @@ class FormulaTranslator {
       return each.begin >= side.begin && each.begin < side.end;
     };
     if (std::ranges::none_of(out_.operands, is_inside)) return;
-    const bool keeps_unit = std::ranges::none_of(tree_.nodes, [&](const Syntax& each) {
-      return is_inside(each) &&
-             (each.kind == Syntax::Kind::multiply || each.kind == Syntax::Kind::divide ||
-              each.kind == Syntax::Kind::dew_point);
-    });
-    out_.sides.push_back({text_of(index), node_of_[index], keeps_unit});
+    out_.sides.push_back({text_of(index), node_of_[index]});
     for (Formula::Operand& each : out_.operands) {
       if (is_inside(each)) each.side = out_.sides.size();
     }

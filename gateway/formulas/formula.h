@@ -59,7 +59,6 @@ struct Formula {
   struct Side {
     std::string text;
     std::size_t node;
-    bool keeps_unit;  // it has no product, quotient or dew point
   };
   // The parts of a comparison as they were written. The sign "unchanged" precedes a duration.
   struct Comparison {

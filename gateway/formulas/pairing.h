@@ -11,6 +11,7 @@ struct Member {
   Tags tags;
   const series::Catalog::Log* log = nullptr;  // lives as long as the transaction; null in a view
   UtcMicros newest = 0;                       // the time of its newest value
+  std::string unit = {};                      // as people see it; "" if it is unknown
 
   std::string key() const { return node + tags_json(tags); }
 };

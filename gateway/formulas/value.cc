@@ -5,6 +5,7 @@
 #include "common/query/field_kinds.h"
 #include "common/query/sql/latest_table.h"
 #include "common/series/cursor.h"
+#include "gateway/formulas/formula_units.h"
 #include "gateway/formulas/periods.h"
 #include "gateway/formulas/points.h"
 #include "gateway/renames/corrected_rules.h"
@@ -113,6 +114,25 @@ Result<Members> members_of_stream(Snapshot& context, const Formula::Operand& ope
   }
 }
 
+// Gives the series the units that people have set, and else those of their sources.
+void add_units(const Snapshot& context, const ChosenFields& field, Members& members) {
+  const bool is_computed = Value::of(context, field) != nullptr;
+  const std::string &stream = field.stream->declared, &name = field.column(0).declared;
+  std::map<std::string, std::string> by_node;
+  for (Member& each : members) {
+    if (!is_computed) {
+      const auto [known, is_new] = by_node.try_emplace(each.node);
+      if (is_new)
+        known->second =
+            query::declared_field(*context.catalog, *field.stream, each.node, name).unit;
+      each.unit = known->second;
+    }
+    if (context.metadata == nullptr) continue;
+    const Field declared{.name = name, .unit = each.unit};
+    each.unit = context.metadata->describe(stream, each.device, each.tags, declared).unit;
+  }
+}
+
 // Refuses a test of the device that names none, if the stream has its own tag `device`.
 Result<void> check_device_tests(const Catalog& catalog, const Formula::Operand& operand,
                                 const ChosenFields& field) {
@@ -175,10 +195,10 @@ Result<void> check_for_saving(Snapshot& context, const Formula& formula) {
     DUNLIN_ASSIGN(const auto field, find_field(context, operand.name));
     if (field) DUNLIN_TRY(check_device_tests(*context.catalog, operand, *field));
     if (!field || !operand.in_celsius) continue;
-    for (const Catalog::Shape* const shape : field->stream->shapes) {
-      const auto own = std::ranges::find(shape->fields, field->column(0).name, &Field::name);
-      if (own != shape->fields.end() && (own->unit == "K" || own->unit.find('F') != own->unit.npos))
-        return refusal("dew_point() needs °C, and " + operand.name + " is in " + own->unit +
+    DUNLIN_ASSIGN(const Members members, members_of(context, operand, *field));
+    for (const Member& each : members) {
+      if (each.unit == "K" || each.unit.contains('F'))
+        return refusal("dew_point() needs °C, and " + operand.name + " is in " + each.unit +
                        "; convert it in the formula");
     }
   }
@@ -187,11 +207,12 @@ Result<void> check_for_saving(Snapshot& context, const Formula& formula) {
 
 Result<Members> members_of(Snapshot& context, const Formula::Operand& operand,
                            const ChosenFields& field, std::vector<double>* present) {
-  if (const Value* const value = Value::of(context, field))
-    return members_of_value(context, operand, *value);
+  const Value* const value = Value::of(context, field);
   const series::ReadSet asked = context.read_set;
-  Result<Members> members = members_of_stream(context, operand, field, present);
+  Result<Members> members = value != nullptr ? members_of_value(context, operand, *value)
+                                             : members_of_stream(context, operand, field, present);
   if (present == nullptr) context.read_set = asked;
+  if (members.ok()) add_units(context, field, *members);
   return members;
 }
 
@@ -306,6 +327,10 @@ Result<Plan> Value::make_plan(Snapshot& context) const {
           "; multiply the increase itself by it, or take the increase within at most 1h");
   }
   DUNLIN_ASSIGN(plan.pairs, pair_up(formula, plan.members));
+  if (const Result<void> fit = settle_units(formula, plan.members, plan.pairs); !fit.ok()) {
+    if (plan.pairs.empty()) return fit.error();
+    plan.misfit = fit.error().context;
+  }
   return plan;
 }
 
@@ -318,14 +343,19 @@ Result<const Plan*> Value::plan(Snapshot& context) const {
 
 Result<Value::Traits> Value::traits(Snapshot& context) const {
   DUNLIN_ASSIGN(const Plan* const made, plan(context));
+  std::set<std::string> symbols;
+  for (const Pair& each : made->pairs) symbols.insert(series::symbol_of_unit(each.unit));
   return Traits{made->adds_up() ? FieldKind::amount : FieldKind::measurement, made->holds(),
-                made->period, made->pairs.size()};
+                made->period, made->pairs.size(), symbols.size() == 1 ? made->pairs[0].unit : ""};
 }
 
 Result<std::unique_ptr<query::ComputedCursor>> Value::open(Snapshot& context,
                                                            const query::SeriesRequest& request,
                                                            Use use) const {
   DUNLIN_ASSIGN(const Plan* const made, plan(context));
+  if (!made->misfit.empty())
+    context.read_set.warn(Warning::Code::incomplete, "A formula leaves out the sensors for which",
+                          made->misfit);
   const Evaluation::Question question{context, *this, *made, request, use};
   std::unique_ptr<Evaluation> evaluation =
       made->period.empty() ? evaluate_points(question) : evaluate_periods(question);

@@ -50,8 +50,9 @@ struct Plan {
   std::vector<Role> roles;       // by operand
   std::vector<Sort> sorts;       // by node
   std::vector<Pair> pairs;
-  std::string period;   // of its increases and sums, or ""
-  bool linear = false;  // it has only sums and constant factors
+  std::string period;       // of its increases and sums, or ""
+  bool linear = false;      // it has only sums and constant factors
+  std::string misfit = {};  // why it lacks the pairs whose units do not fit, or ""
 
   Sort sort() const { return sorts.back(); }
   bool adds_up() const { return sort() == Sort::flow || sort() == Sort::amount; }

@@ -179,6 +179,26 @@ void change_metadata(Body& body, series::Metadata::Row& row) {
   change("position", row.position, position, "position is a whole number from 0 to 10000");
 }
 
+// Returns those members of a row that the body is going to change.
+json present_metadata(const Body& body, const series::Metadata::Row& row) {
+  using series::Metadata;
+  const auto or_null = [](const auto& member) { return member ? json(*member) : json(); };
+  const json all{
+      {"label", or_null(row.label)},
+      {"room", or_null(row.unit)},
+      {"retired", row.states ? json(Metadata::is_retired(*row.states)) : json()},
+      {"unit", or_null(row.unit)},
+      {"kind", row.kind ? json(std::string(to_string(*row.kind))) : json()},
+      {"states",
+       row.states ? json::parse(series::states_json(*row.states), nullptr, false) : json()},
+      {"position", or_null(row.position)}};
+  json present = json::object();
+  for (auto each = all.begin(); each != all.end(); ++each) {
+    if (body.has(each.key())) present[each.key()] = *each;
+  }
+  return present;
+}
+
 Result<json> post_metadata(const Context& context, const PlanWriter& plan,
                            const http::Request& request) {
   using TagMap = std::map<std::string, std::string>;
@@ -202,10 +222,13 @@ Result<json> post_metadata(const Context& context, const PlanWriter& plan,
   DUNLIN_ASSIGN(const series::Metadata present, series::Metadata::beside(context.log_path()));
   const bool exists = present.rows().contains(key);
   series::Metadata::Row row = exists ? present.rows().at(key) : series::Metadata::Row();
+  const api::Precondition expected(body);
+  const json before = present_metadata(body, row);
   change_metadata(body, row);
   body.require(exists || present.rows().size() < series::Metadata::kRowsMax,
                "fleet_metadata is full");
   DUNLIN_TRY(body.check());
+  DUNLIN_TRY(expected.check(before, key.field.empty() ? "the sensor" : "the field " + key.field));
   DUNLIN_TRY(plan.put_metadata(present, key, row));
   return json::object();
 }

@@ -10,11 +10,13 @@
 #include "common/base/text/units.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
+#include "common/query/computed.h"
 #include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/rules/alert_state.h"
 #include "common/rules/detector.h"
 #include "common/series/snapshot.h"
+#include "gateway/formulas/formula_units.h"
 
 namespace dunlin::gateway {
 
@@ -147,6 +149,16 @@ std::string rounded_beside(double number, std::optional<double> limit) {
   return rounded_beside_limits(number, condition);
 }
 
+// Returns the field of a computed value with the unit of its formula, if NAME.value is one.
+std::optional<Field> computed_field(series::Snapshot& context, const std::string& subject) {
+  const std::string name = subject.substr(0, subject.rfind('.'));
+  if (!context.computed->formulas().contains(name)) return std::nullopt;
+  const auto* const value = query::ComputedValues::find(context, name).value_or(nullptr);
+  if (value == nullptr) return std::nullopt;
+  return Field{query::kComputedField, FieldType::float64,
+               value->traits(context).value_or(query::ComputedValue::Traits()).unit};
+}
+
 }  // namespace
 
 std::string cut_to(std::string text, std::size_t size) {
@@ -215,7 +227,11 @@ Result<void> Wording::read_fields(const std::vector<Series>& all) {
   const auto scan = [&](series::Snapshot& snapshot) -> Result<void> {
     for (const Series& series : all) want(series, *snapshot.catalog);
     std::set<std::string> nodes;
-    for (const NodeSubject& each : wanted) nodes.insert(each.first);
+    for (const NodeSubject& each : wanted) {
+      nodes.insert(each.first);
+      if (auto computed = computed_field(snapshot, each.second))
+        found[each] = {each.second.substr(0, each.second.rfind('.')), *std::move(computed)};
+    }
     for (const std::string& node : nodes) {
       DUNLIN_ASSIGN(const NodeId id, NodeId::from_string(node));
       DUNLIN_ASSIGN(
@@ -383,6 +399,10 @@ Field Wording::field_of(const Series& series, const Formula& formula, std::size_
 
 std::map<std::string, Wording::Term> Wording::terms_of(const Series& series, const Formula& formula,
                                                        const std::string& values) const {
+  std::vector<std::string> of_operands(formula.operands.size());
+  for (std::size_t i = 0; i < of_operands.size(); ++i)
+    of_operands[i] = field_of(series, formula, i).unit;
+  const auto units = formulas::units_of_nodes(formula, of_operands);
   std::map<std::string, Term> terms;
   // The query names a value after its side. A long side is `value`, which has no name, or
   // `value_2`.
@@ -398,14 +418,12 @@ std::map<std::string, Wording::Term> Wording::terms_of(const Series& series, con
       term.value = number_from<double>(rest.substr(begin, end - begin));
       if (term.value) rest.erase(0, end);
     }
-    std::set<std::string> units;
     std::size_t copied = 0;
     for (std::size_t i = 0; i < formula.operands.size(); ++i) {
       const Formula::Operand& operand = formula.operands[i];
       const std::size_t at = side.text.find(operand.text, copied);
       if (operand.side != number || at == side.text.npos) continue;
       const Field field = field_of(series, formula, i);
-      units.insert(series::symbol_of_unit(field.unit));
       term.name += side.text.substr(copied, at - copied) + field.label;
       copied = at + operand.text.size();
       if (side.node != operand.node) continue;
@@ -417,8 +435,7 @@ std::map<std::string, Wording::Term> Wording::terms_of(const Series& series, con
       copied = side.text.size();
     }
     term.name += side.text.substr(copied);
-    // A sum or a difference has the unit of its operands.
-    if (units.size() == 1 && side.keeps_unit) term.field.unit = *units.begin();
+    if (units.ok()) term.field.unit = (*units)[side.node];
     if (side.text.starts_with("dew_point(") && side.text.find(')') + 1 == side.text.size())
       term = {"the dew point", {.name = "", .unit = "Cel"}, "", term.value};
     terms.emplace(side.text, std::move(term));

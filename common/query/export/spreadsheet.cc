@@ -3,11 +3,11 @@
 #include <charconv>
 
 #include "common/base/text/text.h"
-#include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/query/computed.h"
 #include "common/query/declared_names.h"
 #include "common/query/export/labelled.h"
+#include "common/query/field_kinds.h"
 #include "common/query/sql/statement.h"
 #include "common/query/views.h"
 
@@ -102,8 +102,9 @@ std::string unit_of(const std::string& unit, const std::string& aggregate) {
   if (aggregate == "count") return "";
   if (aggregate.starts_with("duration")) return "s";
   if (aggregate == "rate") return symbol + "/s";
-  if (aggregate != "integral") return symbol;
-  return symbol + (symbol.empty() || symbol.ends_with('W') || symbol.ends_with('A') ? "h" : "·h");
+  // A bare "h" would pass an amount of something unknown off as a length of time.
+  if (aggregate != "integral" || symbol.empty()) return symbol;
+  return symbol + (symbol.ends_with('W') || symbol.ends_with('A') ? "h" : "·h");
 }
 
 class WideExport {
@@ -224,18 +225,13 @@ class WideExport {
     return {};
   }
 
-  static void describe(const Snapshot& context, const DeclaredNames& names, SheetColumn& column) {
+  static void describe(Snapshot& context, const DeclaredNames& names, SheetColumn& column) {
     Field declared{column.field};
     const auto stream = context.catalog->streams().find(column.stream);
-    for (const Catalog::Log* const log : context.catalog->logs_of_device(column.node)) {
-      if (stream == context.catalog->streams().end()) break;
-      for (const std::uint64_t id : Catalog::definitions_of(stream->second, *log)) {
-        for (const Field& each : log->definitions->at(id)->fields) {
-          if (each.name != column.field) continue;
-          merge_metadata(declared, each);
-          if (!each.unit.empty()) declared.unit = each.unit;
-        }
-      }
+    if (stream != context.catalog->streams().end()) {
+      declared = declared_field(*context.catalog, stream->second, column.node, column.field);
+    } else if (const auto* value = ComputedValues::find(context, column.stream).value_or(nullptr)) {
+      declared.unit = value->traits(context).value_or(ComputedValue::Traits()).unit;
     }
     const Field field =
         context.metadata->describe(column.stream, column.device, column.tags, declared);
@@ -262,6 +258,9 @@ class WideExport {
     };
     const bool devices = differ(&SheetColumn::device), periods = differ(&SheetColumn::every),
                aggregates = periods || differ(&SheetColumn::aggregate);
+    const bool databases = std::ranges::any_of(columns_, [this](const SheetColumn& each) {
+      return tag_value(each.tags, kDatabaseTag) != tag_value(columns_[0].tags, kDatabaseTag);
+    });
     Words all(columns_.size());
     for (int detail = 0; detail < 3; ++detail) {
       const std::multiset<std::string> former(all.begin(), all.end());
@@ -269,8 +268,10 @@ class WideExport {
         const SheetColumn& each = columns_[i];
         if (detail > 0 && former.count(all[i]) == 1) continue;
         Words sensor{devices ? each.device : "", detail > 0 ? each.stream : "", each.sensor};
-        for (const auto& [key, value] : detail > 1 ? each.tags : Tags())
-          sensor.push_back(key + "=" + value);
+        for (const auto& [key, value] : detail > 1 ? each.tags : Tags()) {
+          if (key != kDatabaseTag || databases)
+            sensor.push_back((key == kDatabaseTag ? "database" : key) + "=" + value);
+        }
         Words notes{each.unit,
                     aggregates ? each.aggregate + (periods ? " of " + each.every : "") : ""};
         std::erase(sensor, "");

@@ -21,10 +21,11 @@ bool is_among(std::string_view name, std::initializer_list<std::string_view> nam
 // Finds the types and units of the fields of one stream or table.
 class FieldTypes {
  public:
-  FieldTypes(const Snapshot& context, const Catalog::Stream& stream)
+  FieldTypes(Snapshot& context, const Catalog::Stream& stream)
       : catalog_(context.catalog), metadata_(context.metadata), stream_(stream.declared) {
-    if (ComputedValues::of(context, stream) != nullptr)
-      fields_[kComputedField].types = {FieldType::float64};
+    if (const ComputedValue* const computed = ComputedValues::of(context, stream))
+      fields_[kComputedField] = {{FieldType::float64},
+                                 computed->traits(context).value_or(ComputedValue::Traits()).unit};
     for (const Catalog::Shape* const shape : stream.shapes) {
       for (std::size_t i = 0; i < shape->fields.size(); ++i) {
         const Field& field = shape->fields[i];
@@ -286,7 +287,7 @@ ColumnTypes result_types(const SqlOutline& outline, Operands& operands,
   return types;
 }
 
-ColumnTypes aggregate_types_of(const Snapshot& context, const ChosenFields& fields,
+ColumnTypes aggregate_types_of(Snapshot& context, const ChosenFields& fields,
                                std::span<const Aggregate> aggregates) {
   const FieldTypes known(context, *fields.stream);
   ColumnTypes types;

@@ -26,7 +26,7 @@ ColumnTypes result_types(const SqlOutline& outline, Operands& operands,
                          const std::vector<std::string>& columns);
 
 // Returns the type and the unit on which some fields agree, for each of some aggregates of them.
-ColumnTypes aggregate_types_of(const Snapshot& context, const ChosenFields& fields,
+ColumnTypes aggregate_types_of(Snapshot& context, const ChosenFields& fields,
                                std::span<const Aggregate> aggregates);
 
 }  // namespace dunlin::query

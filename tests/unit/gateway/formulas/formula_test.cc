@@ -124,9 +124,7 @@ TEST(Formula, KnowsTheSidesOfItsComparisons) {
   const Formula formula = Formula::outline("(a.x{u=1} - a.y) >= 2 * a.z ").value();
   ASSERT_EQ(formula.sides.size(), 2U);
   EXPECT_EQ(formula.sides[0].text, "(a.x{u=1} - a.y)");
-  EXPECT_TRUE(formula.sides[0].keeps_unit);
   EXPECT_EQ(formula.sides[1].text, "2 * a.z");
-  EXPECT_FALSE(formula.sides[1].keeps_unit);
   EXPECT_EQ(formula.operands.at(0).text, "a.x{u=1}");
   EXPECT_EQ(formula.operands.at(1).side, 1U);
   EXPECT_EQ(formula.operands.at(2).side, 2U);
