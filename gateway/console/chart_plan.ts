@@ -32,7 +32,8 @@ export function unitOf(unit: string, aggregate: string) {
   if (/^duration\b/.test(aggregate)) return "s";
   if (aggregate === "rate") return `${symbol(unit)}/s`;
   if (aggregate !== "integral") return unit;
-  return /^[kMm]?[WA]$/.test(unit) ? `${unit}h` : [symbol(unit), "h"].filter(Boolean).join("·");
+  // A bare "h" would pass an amount of something unknown off as a length of time.
+  return /^[kMm]?[WA]$/.test(unit) ? `${unit}h` : symbol(unit) && `${symbol(unit)}·h`;
 }
 
 export const showsStates = (field: Field, chosen: string) =>

@@ -1,6 +1,6 @@
 // Recognises counters, and divides time into the local periods for which they get bars.
 import { Field } from "./api";
-import { DAY, HOUR, moment } from "./format";
+import { DAY, HOUR, MINUTE, moment } from "./format";
 import { Point, Range } from "./series";
 
 const UNITS = /^([kMG]?(W\.?h|VAh|varh|J)|m?Ah|m3|m³|[lL]|gal|ft3|count)$/;
@@ -39,14 +39,21 @@ export function periodFor(span: number, least = "") {
   return order.indexOf(fitting) < order.indexOf(least) ? least : fitting;
 }
 
+// Returns the bucket of this length that contains a time, as the node divides time: by the local clock.
+// When the clocks change, buckets of up to an hour keep their length, and longer ones their clock times.
+export function bucketAround(time: number, length: number): Range {
+  const ahead = -new Date(time).getTimezoneOffset() * MINUTE;
+  const clock = Math.floor((time + ahead) / length) * length;
+  if (length <= HOUR) return [clock - ahead, clock - ahead + length];
+  // A text without a zone is a local time.
+  const start = (later: number) => +new Date(new Date(clock + later * length).toISOString().slice(0, -1));
+  return [start(0), start(1)];
+}
+
 // Returns the local period that contains a time. A day may have 23 or 25 hours.
 export function periodAround(time: number, period: string): Range {
+  if (period === "1h") return bucketAround(time, HOUR);
   const date = new Date(time), year = date.getFullYear(), month = date.getMonth();
-  if (period === "1h") {
-    const start =
-      +date - (date.getMinutes() * 60 + date.getSeconds()) * 1000 - date.getMilliseconds();
-    return [start, start + HOUR];
-  }
   const day = date.getDate(), monday = day - (date.getDay() + 6) % 7;
   const start = (later: number) => +(period === "1d" ? new Date(year, month, day + later)
     : period === "1w" ? new Date(year, month, monday + 7 * later)

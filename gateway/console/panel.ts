@@ -14,7 +14,7 @@ import {
 } from "./chart_query";
 import { Described, Filter, axisOf, disputeWarning, withNames } from "./chart_sources";
 import {
-  PERIODS, mayCount, onlyRises, periodAround, periodFor, periodLabels, periodText,
+  PERIODS, bucketAround, mayCount, onlyRises, periodAround, periodFor, periodLabels, periodText,
 } from "./counter";
 import { changesLabels } from "./device_groups";
 import { Child, button, fill, h, muted, toggle, update } from "./dom";
@@ -30,7 +30,7 @@ import { rangeText } from "./pages/date_picker";
 import { TimeWindow } from "./pages/time_window";
 import { COLOURS } from "./quantity";
 import { Range, Selection, Series, bucketFor, countSeries, idOf, loadChanges } from "./series";
-import { Condition, tagsText } from "./tags";
+import { Condition, keyText, tagsText } from "./tags";
 import { Swatch, timelineDrawing } from "./timeline";
 
 export interface PanelOptions {
@@ -372,7 +372,7 @@ export class Panel {
       return [timelineDrawing(lines, range, bucket), "A state holds until the next reading."];
     }
     const { stacked } = this, asBars = AS_BARS.includes(aggregate) && (stacked || lines.length <= COLOURS);
-    const shared = [...group.filter(Boolean), ...(byDevice ? ["device"] : [])].join(" and ");
+    const shared = [...group.filter(Boolean).map(keyText), ...(byDevice ? ["device"] : [])].join(" and ");
     const about = this.aggregates.get(aggregate || "mean");
     const label = about?.title.toLowerCase() ?? aggregate;
     const length = period ? `a local ${PERIODS.get(period)}` : duration(bucket);
@@ -385,8 +385,7 @@ export class Panel {
       (about?.holds || shown.overTime) && "A value holds until the next reading.",
     ].filter(Boolean).join(" ");
     const when = period ? (time: number) => periodText(time, period) : undefined;
-    const around = (time: number): Range => (period ? periodAround(time, period)
-      : [Math.floor(time / bucket) * bucket, (Math.floor(time / bucket) + 1) * bucket]);
+    const around = (time: number): Range => (period ? periodAround(time, period) : bucketAround(time, bucket));
     if (asBars) {
       // Bars keep their range until the next answer, so that the total is that of the bars in view.
       const bars = barsDrawing(lines, shown.range, unit, around, { stacked, hidden: this.subject.hide ?? [] });

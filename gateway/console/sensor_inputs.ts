@@ -18,7 +18,7 @@ const fits = (pattern: string, stream: string) =>
 // Returns those inputs of the sensor's device that may read it. The answer is `certain` if exactly
 // one input names the sensor's stream, or if the tag `source` names one of them.
 export function inputsOf<Input extends { name: string; input: Definition }>(
-  { stream, tags }: Sensor, all: Input[]) {
+  { stream, tags }: Pick<Sensor, "stream" | "tags">, all: Input[]) {
   const ofStream = all.filter(each => streamsOf(each.input).includes(stream));
   const tagged = ofStream.filter(each => each.name === tags.source);
   const naming = tagged.length ? tagged : ofStream;

@@ -7,7 +7,7 @@ import { nameOf, status } from "./fleet";
 import { DAY, SECOND } from "./format";
 import { describe, fieldLabel, loadMetadata, retirementsOf, sensorLabel, sensorRoom } from "./metadata";
 import { quantityOf } from "./quantity";
-import { NAME_KEYS, Tags, parseTags, tagsId } from "./tags";
+import { DATABASE, NAME_KEYS, Tags, keyText, parseTags, tagsId } from "./tags";
 
 // The newest value of a field. `label` is empty if the sensor's name says it all.
 export interface Latest { field: Field; label: string; value: Value; time: number }
@@ -96,7 +96,7 @@ function describeEntity(sensor: Sensor) {
 
 // A short number says nothing without its key, as in "floor 2".
 function tagText({ tags }: Sensor, key: string) {
-  return /^[\d.-]{1,4}$/.test(tags[key]) ? `${key} ${tags[key]}` : tags[key] ?? "";
+  return /^[\d.-]{1,4}$/.test(tags[key]) ? `${keyText(key)} ${tags[key]}` : tags[key] ?? "";
 }
 
 // Names the sensors of one stream. Tags that tell them apart come before the stream's name.
@@ -105,14 +105,14 @@ function nameAll(sensors: Sensor[], keys: string[], manyNodes: boolean) {
     new Map(keys.map(key => [key, new Set(sensors.map(each => each.tags[key])).size]));
   const weight = (key: string) => {
     if (NAME_KEYS.includes(key)) return 1e9 - NAME_KEYS.indexOf(key);
-    if (["host", "domain", "_db"].includes(key)) return 0;
+    if (["host", "domain", DATABASE].includes(key)) return 0;
     return variety.get(key)! - (PLACE_KEYS.includes(key) ? 0.5 : 1);
   };
-  const shown = keys.filter(key => key !== "_db").sort((a, b) => weight(b) - weight(a));
-  const needsDb = variety.get("_db")! > 1 &&
+  const shown = keys.filter(key => key !== DATABASE).sort((a, b) => weight(b) - weight(a));
+  const needsDb = variety.get(DATABASE)! > 1 &&
     new Set(sensors.map(each => each.node + tagsId(each.tags, shown))).size < sensors.length;
   const before = shown.filter(key => weight(key) > 0);
-  const after = [...shown.filter(key => weight(key) <= 0), ...needsDb ? ["_db"] : []];
+  const after = [...shown.filter(key => weight(key) <= 0), ...needsDb ? [DATABASE] : []];
   const spread = sensors.some(each => each.node !== sensors[0].node);
   for (const sensor of sensors) {
     const words = (some: string[]) => some.filter(key => sensor.tags[key])
@@ -271,7 +271,7 @@ export function tagKeys(sensors: Sensor[]) {
   const keys = new Set<string>();
   for (const { tags } of sensors) for (const key in tags) if (tags[key]) keys.add(key);
   if (sensors.some(each => each.room)) keys.add("room");
-  if (new Set(sensors.map(each => each.tags._db || "")).size < 2) keys.delete("_db");
+  if (new Set(sensors.map(each => each.tags[DATABASE]).filter(Boolean)).size < 2) keys.delete(DATABASE);
   return [...keys].sort();
 }
 

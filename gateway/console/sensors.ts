@@ -14,7 +14,7 @@ import {
 } from "./sensor_history";
 import { Sensor, defaultGrouping, groupOf, loadSensors, sensorId, tagKeys } from "./sensor_list";
 import "./sensors.css";
-import { inOrder } from "./tags";
+import { conditionText, inOrder, keyText } from "./tags";
 
 const PAGE_CARDS = 48;
 const CARD_WIDTH_MIN = 228;  // in pixels, with the gap; phones get two narrower columns
@@ -188,7 +188,7 @@ class Board {
     const isTaken = (key: string) => GROUPINGS.some(([name]) => name === key);
     const choices = new Map([...GROUPINGS.filter(([name]) => !unfit.includes(name)),
       ...tagKeys(sensors).map((key): [string, string] =>
-        [`tag.${key}`, `By ${isTaken(key) ? "the tag " : ""}${key}`])]);
+        [`tag.${key}`, `By ${isTaken(key) ? "the tag " : ""}${keyText(key)}`])]);
     const inService = sensors.filter(each => !each.retired);
     update(this.groupings, [...choices].map(([value, label]) => h("option", { value }, label)));
     const grouping = choices.has(this.grouping) ? this.grouping : defaultGrouping(inService);
@@ -209,7 +209,7 @@ class Board {
     const matches = ({ words, values, tags, node }: Sensor) => {
       const text = [...words.map(word => word.text), ...labelsOfNode(node),
         ...values.map(each => `${each.label} ${each.field.name}`),
-        ...Object.entries(tags).map(pair => (pair[1] ? pair.join("=") : ""))].join(" ");
+        ...Object.entries(tags).map(pair => (pair[1] ? conditionText(pair) : ""))].join(" ");
       return terms.every(term => text.toLowerCase().includes(term));
     };
     const found = sensors.filter(FILTERS.get(this.filter)![1])

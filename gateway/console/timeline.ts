@@ -1,5 +1,6 @@
 // Draws the states of switches and texts over time, with a lane for each series.
 import { Field } from "./api";
+import { bucketAround } from "./counter";
 import { Drawing, Line } from "./drawing";
 import { duration } from "./format";
 import { stateName } from "./metadata";
@@ -25,7 +26,7 @@ function spansOf(points: Point[], bucket: number, label: (state: string) => stri
     // The first state of a series begins within its bucket, and the newest one ends there.
     // After retention, a short bucket has the states of its whole hour.
     const length = parts.reduce((sum, [, seconds]) => sum + seconds * 1000, 0);
-    let from = !previous && points.length > 1 ? time + Math.max(0, bucket - length) : time;
+    let from = !previous && points.length > 1 ? Math.max(time, bucketAround(time, bucket)[1] - length) : time;
     for (const [value, seconds] of parts) {
       const to = from + seconds * 1000, state = label(value);
       const open = spans[spans.length - 1];

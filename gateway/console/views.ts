@@ -11,7 +11,7 @@ export interface View { name: string; sql?: string; formula?: string; columns: F
 type Row = Record<"name" | "sql" | "fields" | "tags", string>;
 export interface FormulaRow {
   name: string; formula: string | null; kind: Kind | null; period: string | null;
-  tags: string; streams: string; problem: string | null;
+  tags: string; streams: string; problem: string | null; unit: string | null;
 }
 
 export const changesViews = (tables: string[]) =>
@@ -35,12 +35,12 @@ async function listViews() {
   const [ofFormulas, ofViews] = await Promise.all([request<Rows>("GET", "v1/formulas"),
     isLimited() ? undefined : request<Rows>("GET", "v1/views"), loadMetadata()]);
   const rows = ofViews ? records<Row>(ofViews) : [];
-  const columns = (json: string, common: Omit<Field, "name" | "unit">) => (JSON.parse(json) as string[])
-    .map(name => describe(common.stream, "", {}, { ...common, name, unit: "", computed: true }));
-  const all = records<FormulaRow>(ofFormulas).map(({ name, formula, kind, period, tags, streams }): View => {
+  const columns = (json: string, common: Omit<Field, "name" | "unit">, unit = "") => (JSON.parse(json) as string[])
+    .map(name => describe(common.stream, "", {}, { ...common, name, unit, computed: true }));
+  const all = records<FormulaRow>(ofFormulas).map(({ name, formula, kind, period, tags, streams, unit }): View => {
     const common = { stream: name, reads: JSON.parse(streams), period: period ?? undefined };
     return { name, formula: formula ?? "", columns: [
-      ...columns('["value"]', { ...common, type: "double", kind: kind ?? "measurement" }),
+      ...columns('["value"]', { ...common, type: "double", kind: kind ?? "measurement" }, unit ?? ""),
       ...columns(tags, { ...common, type: "tag" })] };
   }).concat(rows.map(({ name, sql, fields, tags }) => {
     const common = { stream: name, ofView: true, reads: streamsReadBy(sql, rows) };
@@ -55,6 +55,10 @@ export function views(anew = false) {
   if (anew || !listed) (listed = listViews()).catch(() => (listed = undefined));
   return listed;
 }
+
+// Returns what the gateway says about a formula that need not be saved.
+export const describeFormula = async (formula: string, signal?: AbortSignal) => records<FormulaRow>(
+  await request<Rows>("GET", `v1/formulas?${new URLSearchParams({ formula })}`, undefined, signal))[0];
 
 // Returns a catalog that has the views after the streams.
 export async function withViews(streams: Promise<Catalog>, anew = false): Promise<Catalog> {

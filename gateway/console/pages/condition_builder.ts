@@ -1,6 +1,7 @@
 // Simple controls that write the condition of a rule, and follow its text where they can.
 import { Field, anySql, isNumeric, isTag } from "../api";
 import { isState } from "../chart_sources";
+import { databasesOf } from "../databases";
 import { field, select } from "../dialog";
 import { button, fill, h, muted } from "../dom";
 import { undisputed } from "../firing";
@@ -10,7 +11,7 @@ import { inQuotes, localZone } from "../formula";
 import { describe, fieldLabel, sensorLabel, stateName, tagLabels } from "../metadata";
 import { ambiguityOf, numeral } from "../numbers";
 import { usualSilence } from "../sensor_history";
-import { Condition, inOrder, parseTags } from "../tags";
+import { Condition, DATABASE, inOrder, keyText, parseTags } from "../tags";
 import { SIGNS } from "./formula_form";
 
 // One comparison. `test` is a sign or "missing", and `hold` is a duration such as "10m" or "".
@@ -118,7 +119,9 @@ function tagControl(stream: string, key: string, initial: string, id: string) {
     const meant = [...labels].filter(([value, label]) => [label, textOf(value)].includes(input.value));
     return [key, meant.length === 1 && !known.has(input.value) ? meant[0][0] : input.value];
   }
-  return { read, element: h("div", {}, field(`Only ${key}`, input), list) };
+  const element = h("div", { hidden: key === DATABASE && !initial }, field(`Only ${keyText(key)}`, input), list);
+  if (element.hidden) databasesOf([stream]).then(all => (element.hidden = all.length < 2), () => {});
+  return { read, element };
 }
 
 // Returns the controls, and the input `text` that they write. `comparison` returns what the

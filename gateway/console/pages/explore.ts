@@ -6,6 +6,7 @@ import {
 } from "../chart_query";
 import { Combobox } from "../combobox";
 import { PERIODS, mayCount } from "../counter";
+import { databasesOf, isIdle } from "../databases";
 import { notify, select } from "../dialog";
 import { button, fill, h, heading, placeholder, update } from "../dom";
 import { downloadCharts } from "../download";
@@ -14,7 +15,7 @@ import { DAY, HOUR, SECOND } from "../format";
 import { loadMetadata, tagLabels } from "../metadata";
 import { Page } from "../page";
 import { Panel } from "../panel";
-import { Condition } from "../tags";
+import { Condition, DATABASE, conditionText, keyText } from "../tags";
 import { changesViews, spanFor, withViews } from "../views";
 import { editComputed, mayCompute } from "./computed_value";
 import { chartWithActions } from "./explore_actions";
@@ -46,6 +47,7 @@ class Explorer {
   private known: Catalog = Object.assign(new Map(), { truncated: false });
   private subjects: Subject[] = [];
   private options: Options;
+  private databases = { of: "", names: [] as string[] };  // of the streams that the charts read
   private address?: URLSearchParams;  // an address that we have yet to show
   private fieldsChosen = false;  // otherwise the first choice replaces the charts
   private windowChosen = false;  // otherwise the window fits the readings of the first chart
@@ -130,6 +132,20 @@ class Explorer {
   private tagsOf(streams: string[]) {
     return new Set(streams.flatMap(name => this.known.get(name) ?? []).filter(isTag)
       .map(tag => tag.name));
+  }
+
+  // Returns what is known so far, and shows the page again when the gateway has answered.
+  private databasesOf(sources: string[]) {
+    const streams =
+      sources.filter(name => !this.known.get(name)?.[0]?.computed && this.tagsOf([name]).has(DATABASE));
+    if (this.databases.of !== streams.join()) {
+      const asked = this.databases = { of: streams.join(), names: this.databases.names };
+      this.page.attempt("databases", async () => {
+        asked.names = await databasesOf(streams);
+        this.show();
+      });
+    }
+    return this.databases.names;
   }
 
   private async load() {
@@ -262,21 +278,23 @@ class Explorer {
       h("option", { value }, this.aggregates.get(value)?.title ?? (value || "Automatic"))));
     this.aggregate.value = aggregate;
     this.period.value = period;
+    const sources = this.streams.flatMap(name => [name, ...this.known.get(name)?.[0]?.reads ?? []]);
+    const databases = this.databasesOf(sources);
     update(this.grouping, h("option", { disabled: true, selected: true }, "Group by"),
-      [...this.tagsOf(this.streams)].sort().map(key => h("option", { value: `tag.${key}` }, key)),
+      [...this.tagsOf(this.streams)].filter(key => key !== DATABASE || databases.length > 1).sort()
+        .map(key => h("option", { value: `tag.${key}` }, keyText(key))),
       h("option", { value: "device" }, "Device"), h("option", { value: "all" }, "Join all series"));
     update(this.times, this.window.controls());
     const chip = (text: string, change: () => Partial<Options>) =>
       button([text, h("span", { "aria-hidden": "true" }, "×")], () => this.set(change()),
         { "aria-label": `Remove ${text}` });
-    const sources = this.streams.flatMap(name => [name, ...this.known.get(name)?.[0]?.reads ?? []]);
     fill(this.chips,
-      where.map(tag => chip(tagLabels(sources, tag[0]).get(tag[1]) ||
-        `${tag[0]}=${tag[1] || "(none)"}`, () => ({ where: without(where, tag) }))),
+      where.filter(tag => !isIdle(tag, databases)).map(tag =>
+        chip(tagLabels(sources, tag[0]).get(tag[1]) || conditionText(tag), () => ({ where: without(where, tag) }))),
       nodes.map(node => chip(nameOf(node), () => ({ nodes: without(nodes, node) }))),
       labels.map(label => chip(`label ${label}`, () => ({ labels: without(labels, label) }))),
       group.map(key =>
-        chip(key ? `by ${key}` : "all joined", () => ({ group: without(group, key) }))),
+        chip(key ? `by ${keyText(key)}` : "all joined", () => ({ group: without(group, key) }))),
       byDevice && chip("by device", () => ({ byDevice: false })));
     this.showCharts();
   }

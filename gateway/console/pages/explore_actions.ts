@@ -2,6 +2,7 @@
 import { session } from "../api";
 import { arrangementParams } from "../chart_query";
 import { axisOf, givenName } from "../chart_sources";
+import { databasesOf, isIdle } from "../databases";
 import { button, h, icon } from "../dom";
 import { sensorPage } from "../firing";
 import { isAlone, nameOf } from "../fleet";
@@ -9,6 +10,7 @@ import { Page } from "../page";
 import { Panel, PanelOptions } from "../panel";
 import { editField } from "../sensor_editor";
 import { keyOf } from "../sensor_list";
+import { DATABASE } from "../tags";
 import { views } from "../views";
 import { editComputed, mayCompute } from "./computed_value";
 import { markExchange } from "./exchange";
@@ -28,9 +30,11 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
   let selector: SpikeSelector | undefined;
   const isOneSensor = (): boolean => panel.lines.length === 1 && !panel.joins;
 
-  const rule = action("Make a rule", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM10 21h4", () => {
+  const rule = action("Make a rule", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM10 21h4", async () => {
     const { subject: { stream, field }, options: { where, nodes, labels } } = panel;
-    editRule({ stream, field, tags: where, nodes, label: labels.length === 1 ? labels[0] : undefined });
+    const databases = where.some(([key]) => key === DATABASE) ? await databasesOf([stream]).catch(() => []) : [];
+    editRule({ stream, field, tags: where.filter(each => !isIdle(each, databases)), nodes,
+      label: labels.length === 1 ? labels[0] : undefined });
   });
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
     const { lines, shown, options: { where, nodes, labels } } = panel;

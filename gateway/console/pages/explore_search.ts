@@ -7,7 +7,7 @@ import { allLabels, loadGroups } from "../device_groups";
 import { byName, nameOf } from "../fleet";
 import { symbol } from "../format";
 import { describe, fieldLabel, loadMetadata, sensorLabel } from "../metadata";
-import { Condition, Tags, inOrder, parseTags } from "../tags";
+import { Condition, DATABASE, Tags, conditionText, inOrder, parseTags } from "../tags";
 
 const MATCHES_MAX = 3000, SERIES_MAX = 20_000, COMPARED_MAX = 48;
 
@@ -56,8 +56,14 @@ export class SeriesIndex {
         for (const field of JSON.parse(fields)) found.get(key)!.fields.add(field);
       }
     }
-    this.tags =
-      [...found.values()].sort((a, b) => inOrder(a.condition.join("="), b.condition.join("=")));
+    // The only database of a stream selects nothing.
+    const databases = new Map<string, number>();
+    for (const { stream, condition: [key] } of found.values()) {
+      if (key === DATABASE) databases.set(stream, (databases.get(stream) ?? 0) + 1);
+    }
+    this.tags = [...found.values()]
+      .filter(({ stream, condition: [key] }) => key !== DATABASE || databases.get(stream)! > 1)
+      .sort((a, b) => inOrder(a.condition.join("="), b.condition.join("=")));
     this.nodes = [...new Set(rows.map(row => row[1]))].sort(byName);
     this.note = answers.some(answer => answer.truncated)
       ? "There are too many series to search all tags. Type KEY=VALUE into the filter." : "";
@@ -107,7 +113,7 @@ export function findFields(catalog: Catalog, index: SeriesIndex, words: string[]
   show: (subject: Subject, condition?: Condition) => void): Offer {
   const choiceOf = (field: Field, sensor = "", condition?: Condition): Choice => ({
     label: fieldLabel(field) + (sensor && `, ${sensor}`),
-    detail: joined(symbol(field.unit), field.computed && "computed", field.stream, condition?.join("="),
+    detail: joined(symbol(field.unit), field.computed && "computed", field.stream, condition && conditionText(condition),
       fieldLabel(field).toLowerCase() !== field.name.toLowerCase() && field.name),
     choose: () => show({ stream: field.stream, field: field.name, others: [] }, condition),
   });
@@ -120,7 +126,7 @@ export function findFields(catalog: Catalog, index: SeriesIndex, words: string[]
   function* all(): Iterable<Choice> {
     for (const field of fields) yield whole(field);
     for (const { stream, condition, fields: names, label, only } of index.tags) {
-      const tag = `${condition.join("=")} ${label}`.toLowerCase();
+      const tag = `${conditionText(condition)} ${label}`.toLowerCase();
       if (!words.some(word => tag.includes(word))) continue;
       for (const field of catalog.get(stream) ?? []) {
         if (isTag(field) || !names.has(field.name)) continue;
@@ -141,18 +147,18 @@ export function findFields(catalog: Catalog, index: SeriesIndex, words: string[]
 export function findFilters(index: SeriesIndex, words: string[], typed: string,
   byTag: (condition: Condition) => void, byNode: (node: string) => void,
   byLabel: (label: string) => void): Offer {
-  const tags = new Map(index.tags.map(each => [JSON.stringify(each.condition), each]));
+  const tags = new Map(index.tags.map(each => [conditionText(each.condition), each]));
   const choices = matching([
     ...allLabels(index.nodes).map(label => ({ label, detail: "label", choose: () => byLabel(label) })),
     ...[...tags.values()].map(({ condition, label }) =>
-      ({ label: condition.join("="), detail: label || "tag", choose: () => byTag(condition) })),
+      ({ label: conditionText(condition), detail: label || "tag", choose: () => byTag(condition) })),
     ...index.nodes.map(node =>
       ({ label: nameOf(node), detail: "device", choose: () => byNode(node) })),
   ], words);
   // The index lacks the series of which only summaries are left, and those without a tag.
   const [, key, value] = /^([^=]+)=(.*)$/.exec(typed.trim()) ?? [];
-  if (key && !tags.has(JSON.stringify([key, value]))) {
-    choices.push({ label: `${key}=${value || "(none)"}`, detail: "as typed",
+  if (key && !tags.has(conditionText([key, value]))) {
+    choices.push({ label: conditionText([key, value]), detail: "as typed",
       choose: () => byTag([key, value]) });
   }
   return { choices, note: index.note };

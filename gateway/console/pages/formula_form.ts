@@ -2,9 +2,8 @@
 import "./formula_form.css";
 import { Field } from "../api";
 import { field, select } from "../dialog";
-import { Child, fill, h, update } from "../dom";
-import { symbol } from "../format";
-import { Controls, KINDS, LENGTHS, kindOf, menu } from "./formula_kinds";
+import { Child, fill, h } from "../dom";
+import { Controls, KINDS, LENGTHS, kindOf, menu, unitHint } from "./formula_kinds";
 import { Operands, numberControl, operandsOf } from "./operand";
 
 export const SIGNS: [string, string][] =
@@ -15,22 +14,20 @@ export interface Start { formula?: string; sql?: string }
 
 // Adds the controls that compare a value with a limit.
 function compared(value: Controls, [sign = ">", initial, length = ""]: string[]): Controls {
-  const unit = h("span"), explain = () => update(unit, symbol(value.unit()));
-  const test = select(SIGNS, sign), limit = numberControl("Limit", initial, unit);
+  const unit = unitHint(value);
+  const test = select(SIGNS, sign), limit = numberControl("Limit", initial, unit.element);
   const hold = menu([["", "a moment"], ["1m", "1 minute"], ["5m", "5 minutes"], ...LENGTHS], length);
-  explain();
   return {
-    body: h("div", { class: "formula-terms", oninput: explain }, value.body,
+    body: h("div", { class: "formula-terms" }, h("div", { class: "formula-terms", oninput: unit.refresh }, value.body),
       h("div", { class: "formula-row" }, field("Test", test), limit.element, field("For", hold))),
     text: () => `${value.text()} ${test.value} ${limit.text()}${hold.value && ` for ${hold.value}`}`,
-    unit: value.unit,
   };
 }
 
 const code = (label: string, rows: number, text: string, hint: string) => {
   const area = h("textarea", { rows, spellcheck: "false", autocapitalize: "off" }, text);
   return {
-    body: field(label, area, hint), unit: () => "",
+    body: field(label, area, hint),
     text() {
       if (!area.value.trim()) throw new Error(`Enter the ${label === "SQL" ? "query" : "formula"}.`);
       return area.value.trim();
@@ -64,11 +61,6 @@ export class FormulaForm {
 
   get kind() {
     return this.menu.value;
-  }
-
-  // The unit of the value, or "" if the form cannot know it.
-  get unit() {
-    return this.controls?.unit() ?? "";
   }
 
   private open({ formula, sql }: Start) {

@@ -5,12 +5,12 @@ import { field, select } from "../dialog";
 import { Child, h, update } from "../dom";
 import { symbol } from "../format";
 import { OPERAND } from "../formula";
+import { describeFormula } from "../views";
 import { Operands, isNumber, numberControl, operandControl, partsOf, withoutZero } from "./operand";
 
 export interface Controls {
   body: Child;
   text: () => string;  // throws an Error that says what is missing
-  unit: () => string;  // of the result, or "" if it is unknown
 }
 interface Kind {
   title: string;
@@ -35,6 +35,25 @@ export const LENGTHS: [string, string][] = [["10m", "10 minutes"], ["30m", "30 m
 export const menu = (options: [string, string][], value: string) =>
   select(options.some(([each]) => each === value) ? options : [...options, [value, value]], value);
 
+// Returns an element that shows the unit which the gateway derives for a formula.
+export function unitHint({ text }: Controls, wording = (unit: string) => unit) {
+  const element = h("span", {}, wording(""));
+  let asked = "";
+  async function refresh() {
+    try {
+      const formula = text();
+      if (formula === asked) return;
+      const { unit } = await describeFormula(asked = formula);
+      if (formula === asked) update(element, wording(symbol(unit ?? "")));
+    } catch {
+      asked = "";
+      update(element, wording(""));  // the preview says what is wrong
+    }
+  }
+  refresh();
+  return { element, refresh };
+}
+
 const isCounter = (each: Field) =>
   !each.ofView && (each.kind ? ["counter", "amount"].includes(each.kind) : mayCount(each));
 const isEnergy = (each: Field) => isCounter(each) && /wh|energy/i.test(each.unit + each.name);
@@ -46,18 +65,16 @@ function increase(operands: Operands, [initial, length]: string[], forRule: bool
   return {
     body: [counter.element, field(forRule ? "Within" : "In each", period)],
     text: () => `increase(${counter.text()}, ${period.value})`,
-    unit: () => counter.field()?.unit ?? "",
   };
 }
 
 function cost(operands: Operands, parts: string[], forRule: boolean): Controls {
-  const used = increase(operands, parts, forRule, true), hint = h("span");
-  const price = numberControl("Price", parts[2], hint);
-  const explain = () => update(hint, `of 1 ${symbol(used.unit()) || "unit"}`);
-  explain();
+  const used = increase(operands, parts, forRule, true);
+  const hint = unitHint(used, unit => `of 1 ${unit || "unit"}`);
+  const price = numberControl("Price", parts[2], hint.element);
   return {
-    body: h("div", { class: "formula-row", oninput: explain }, used.body, price.element),
-    text: () => `${used.text()} * ${price.text()}`, unit: () => "",
+    body: h("div", { class: "formula-row", oninput: hint.refresh }, used.body, price.element),
+    text: () => `${used.text()} * ${price.text()}`,
   };
 }
 
@@ -84,11 +101,6 @@ function arithmetic(operands: Operands, [initial = ""]: string[]): Controls {
   return {
     body: list,
     text: () => terms.map(({ operand, sign }) => `${operand.text()} ${sign.value}`).join(" ").trim(),
-    unit() {
-      const units = new Set(terms.flatMap(({ operand }) => operand.field()?.unit ?? []));
-      return units.size === 1 && terms.every(({ sign }) => !/[*/]/.test(sign.value))
-        ? [...units][0] : "";
-    },
   };
 }
 
@@ -100,7 +112,7 @@ function dewPoint(operands: Operands, [first, second]: string[]): Controls {
   return {
     body: [both.map(each => h("div", { class: "formula-row" }, each.element)),
       h("p", { class: "muted" }, "The temperature must be in °C, and the humidity in %.")],
-    text: () => `dew_point(${both.map(each => each.text()).join(", ")})`, unit: () => "Cel",
+    text: () => `dew_point(${both.map(each => each.text()).join(", ")})`,
   };
 }
 
@@ -109,7 +121,7 @@ function stuck(operands: Operands, [initial, length = "1d"]: string[]): Controls
   const period = menu(LENGTHS, length);
   return {
     body: h("div", { class: "formula-row" }, watched.element, field("Unchanged for", period)),
-    text: () => `${watched.text()} unchanged for ${period.value}`, unit: () => "",
+    text: () => `${watched.text()} unchanged for ${period.value}`,
   };
 }
 

@@ -9,7 +9,7 @@ import { DAY, symbol } from "../format";
 import { OPERAND, formulaIn, formulaWord, queryIn } from "../formula";
 import { fieldLabel } from "../metadata";
 import { numberProblem, numeral } from "../numbers";
-import { inOrder, parseTags } from "../tags";
+import { DATABASE, inOrder, namingKeys, parseTags } from "../tags";
 
 const SENSORS_MAX = 2000, NUMBER = "number";
 export const isNumber = (text: string) => numeral(text) === text;
@@ -64,7 +64,8 @@ async function sensorsOf(field: Field): Promise<string[][]> {
   const all = rows.map(([node, tags]) => ({ node, tags: parseTags(tags), field }));
   const differ = (part: (item: typeof all[0]) => string) => new Set(all.map(part)).size > 1;
   const keys = [...new Set(all.flatMap(each => Object.keys(each.tags)))].sort()
-    .filter(key => differ(each => each.tags[key]));
+    .filter(key => differ(each => each.tags[key]) &&
+      (key !== DATABASE || namingKeys(all.map(each => each.tags)).includes(key)));
   const devices = differ(each => each.node);
   return all.length < 2 ? [] : withNames(all).map(({ node, tags, name }) => {
     const tests =
@@ -134,7 +135,6 @@ export function operandControl(operands: Operands, wanted: Wanted) {
   return {
     element: h("div", { class: "formula-operand" },
       labelled(label, subject), sensorField, selector, amount.element, zeroField),
-    field: () => operands.get(subject.value),
     text() {
       if (!subject.value) throw new Error(`Choose the ${label.toLowerCase()}.`);
       if (subject.value === NUMBER) return amount.text();

@@ -1,5 +1,6 @@
 // Lets the user select values of a chart by time and by size, and then delete them.
 import { Box } from "../chart";
+import { bucketAround } from "../counter";
 import { field } from "../dialog";
 import { button, fill, h, update } from "../dom";
 import { scaleOf } from "../drawing";
@@ -15,7 +16,8 @@ const OFFERED_MAX = 50;
 function largestSpike(lines: SourceLine[]) {
   let best: { line: SourceLine; time: number; values: Range; height: number } | undefined;
   for (const line of lines) {
-    line.points.forEach((point, index, all) => {
+    // A point without readings only repeats the value before it.
+    line.points.filter(point => point.count).forEach((point, index, all) => {
       const around =
         [...all.slice(Math.max(0, index - 3), index), ...all.slice(index + 1, index + 4)];
       if (!around.length) return;
@@ -65,13 +67,12 @@ export class SpikeSelector {
     panel.element.querySelector(".legend")!.after(this.form);
     this.form.querySelector("button")!.focus();
     panel.showRaw(true);
-    this.onDraw();
   }
 
   // Suggests a selection as soon as the chart shows the readings themselves.
   onDraw() {
     const { shown, lines } = this.panel;
-    if (this.box || !shown || shown.aggregate || shown.period || !lines.length) return;
+    if (this.box || !shown || shown.aggregate || shown.period || shown.overTime || !lines.length) return;
     const spike = largestSpike(lines), { time } = spike ?? lines[0].points[0];
     update(this.advice, spike && "The largest jump is selected. ",
       "Drag a box around the values to delete, or enter its limits.");
@@ -92,9 +93,9 @@ export class SpikeSelector {
     const { bucket } = this.panel.shown!;
     const [low, high] = scaleOf(this.panel.lines.flatMap(each => each.points));
     const decimals = Math.min(20, Math.max(0, Math.ceil(Math.log10(300 / (high - low)))));
-    const end = (Math.floor(last / bucket) + 1) * bucket;
+    const [start, next] = bucketAround(first, bucket), [lastStart, end] = bucketAround(last, bucket);
     this.box = {
-      times: [Math.min(Math.ceil(first / bucket) * bucket, end - bucket), end],
+      times: [Math.min(start === first ? start : next, lastStart), end],
       values: values.map(value => +value.toFixed(decimals)) as Range,
     };
     this.box.times.forEach((time, side) =>
@@ -117,7 +118,7 @@ export class SpikeSelector {
     const { lines, shown, subject, chart, axes } = this.panel;
     const { times: [from, to], values: [low, high] } = this.box!;
     const hit = lines.filter(({ points }) => points.some(({ time, min, max }) =>
-      time + shown!.bucket > from && time < to && max >= low && min <= high));
+      time < to && max >= low && min <= high && bucketAround(time, shown!.bucket)[1] > from));
     const own =
       (hit.length ? hit : lines).filter(line => line.name !== chosen?.name).slice(0, OFFERED_MAX);
     // One deletion covers one field, and must spare the series on other axes.

@@ -1,6 +1,7 @@
 // Shows the rows of a query as a table or as a chart.
 import { Rows, Value, anySql } from "../api";
 import { Chart, Line } from "../chart";
+import { bucketAround } from "../counter";
 import { button, fill, h, muted, table, update } from "../dom";
 import { members } from "../fleet";
 import { moment, number, withoutNoise } from "../format";
@@ -115,7 +116,7 @@ function pointsIn(points: Point[], [from, to]: Range, lines: number) {
   if (inside.length <= POINTS_SHOWN) return inside;
   const bucket = bucketFor(to - from, POINTS_SHOWN, lines), joined: Point[] = [];
   for (const { time: exact, mean } of inside) {
-    const time = Math.floor(exact / bucket) * bucket, last = joined[joined.length - 1];
+    const time = bucketAround(exact, bucket)[0], last = joined[joined.length - 1];
     if (last?.time !== time) {
       joined.push({ time, count: 1, mean, min: mean, max: mean });
       continue;
