@@ -12,6 +12,7 @@
 #include "common/series/cursor.h"
 #include "common/series/metadata.h"
 #include "common/series/rollups/expired_time.h"
+#include "gateway/corrections/plain_words.h"
 
 namespace dunlin::corrections {
 
@@ -233,7 +234,7 @@ class AttachmentPlanner {
           (each.action == Action::rename_field &&
            std::ranges::count(out_.schema.fields, each.old_name, &Field::name) > 0) ||
           (each.action == Action::rename_tag && matches(sensor_.tags, each.tags))) {
-        return cannot_attach("a correction (" + each.describe() +
+        return cannot_attach("a correction (" + in_plain_words(each) +
                              ") would also rename the copied readings");
       }
     }

@@ -17,6 +17,7 @@
 #include "gateway/corrections/attachment.h"
 #include "gateway/corrections/dependents.h"
 #include "gateway/corrections/exchanges.h"
+#include "gateway/corrections/plain_words.h"
 #include "gateway/corrections/rename_check.h"
 #include "gateway/corrections/statement.h"
 #include "gateway/corrections/undo.h"
@@ -420,7 +421,7 @@ Result<json> undo_import(query::Reader& reader, const CorrectionWriter& writer,
   if (!deletion.ok() && deletion.error().code == Errc::not_found)
     return {Errc::not_found, "there is no correction " + id};
   DUNLIN_TRY(deletion);
-  deletion->reason = reason.empty() ? "undo the import " + id : reason;
+  deletion->reason = reason.empty() ? "undo an import" : reason;
   DUNLIN_ASSIGN(const MadeCorrection made,
                 make_correction(reader, writer, {*std::move(deletion)}, false));
   return json{{"id", id}, {"description", made.preview.correction.describe()}};
@@ -449,11 +450,10 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
   const auto found = std::ranges::find(all, id, &Correction::id);
   if (found == all.end() && action == "undo") return undo_import(reader, writer, id, reason);
   if (found == all.end()) return {Errc::not_found, "there is no correction " + id};
-  if (found->purged || found->undone) {
-    return {Errc::invalid_argument,
-            std::string("the correction was ") +
-                (found->purged ? "purged, so its readings are gone" : "undone already")};
-  }
+  if (found->purged)
+    return {Errc::invalid_argument, "the correction was purged, so its readings are gone"};
+  if (found->undone)
+    return Error{Errc::invalid_argument, "the correction was undone already", "undone_already"};
   if (action == "purge" && (found->action != Correction::Action::remove || found->attaches()))
     return {Errc::invalid_argument, "only a deletion can be purged"};
   const UtcMicros now = utc_now();
@@ -464,7 +464,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
     if (!step.belongs_with(*found)) continue;
     if (const Correction* const later = corrections::dependent_of(step, all);
         later && action == "undo") {
-      return {Errc::invalid_argument, "a later correction (" + later->describe() +
+      return {Errc::invalid_argument, "a later correction (" + corrections::in_plain_words(*later) +
                                           ") selects by what this one has changed; undo that one "
                                           "first, or change it back with a new correction"};
     }
