@@ -1210,6 +1210,8 @@ paths:
       summary: Lists the result of a command on each device.
       parameters: &command [{name: id, in: query, required: true, schema: {type: string}}]
       responses: *rows
+  /v1/devices/without-tables:
+    get: {operationId: listDevicesWithoutTables, tags: [management, gateway], summary: Lists the agents that lack the shared tables with the cause., responses: *rows}
   /v1/devices:
     get:
       operationId: listDevices
