@@ -18,6 +18,10 @@ export function withoutNoise(value: number) {
   return +value.toPrecision(Math.max(10, Math.floor(Math.log10(Math.abs(value))) + 4));
 }
 
+// Does the same for the numbers in a node's text.
+export const withoutNoisyNumbers = (text: string) =>
+  text.replace(/\d+\.\d{10,}/g, digits => String(withoutNoise(+digits)));
+
 export function count(amount: number, one: string, many = one + "s") {
   return `${number(amount)} ${amount === 1 ? one : many}`;
 }

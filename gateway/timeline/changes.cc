@@ -120,13 +120,6 @@ void describe_rollout(const WrittenRow& row, TimelineEntry& out) {
   }
 }
 
-// A query has words only in its first comment.
-std::string condition_in_timeline(const std::string& condition) {
-  const std::size_t begin = condition.find_first_not_of("= \t\r\n");
-  const bool is_bare = rules::is_query(condition) && condition.find("--") != begin;
-  return is_bare ? "a query" : rules::title_of(condition);
-}
-
 // Shows a grant as a setting of its device or of the fleet, and leaves out the record of customers.
 void describe_table_grant(TimelineEntry& out) {
   const bool of_device = NodeId::from_string(out.subject).ok();
@@ -157,11 +150,12 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.subject = row.text("label");
     out.scope = "device:" + row.text("node");
   } else if (name == "fleet_rules") {
+    const std::string condition = row.text("condition");
     out.kind = "rule";
     out.action = row.deleted ? "removed" : "set";
     out.subject = row.text("name");
     out.scope = fleet::without_query_mark(out.scope);
-    out.detail = condition_in_timeline(row.text("condition")) +
+    out.detail = (is_untitled_query(condition) ? "a query" : rules::title_of(condition)) +
                  prefixed("; notifies ", row.text("notify") == fleet::kDefaultChannels
                                              ? "the default channels"
                                              : row.text("notify")) +
@@ -220,6 +214,11 @@ TimelineEntry entry_of_change(const tables::Table& changed, const tables::Author
 }
 
 }  // namespace
+
+bool is_untitled_query(const std::string& condition) {
+  return rules::is_query(condition) &&
+         condition.find("--") != condition.find_first_not_of("= \t\r\n");
+}
 
 Result<void> ChangeRecorder::read_logs() {
   if (!logs_) {

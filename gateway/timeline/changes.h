@@ -5,6 +5,10 @@
 
 namespace dunlin::gateway {
 
+// Returns whether a rule's condition is SQL without a first comment, and so has no words for
+// people.
+bool is_untitled_query(const std::string& condition);
+
 // Derives the timeline's entries about what people have changed: from the logs of the tables
 // fleet_*, and from the stored corrections, replacements and revocations. After a start it derives
 // all of them again, and the store drops those that it has. Not thread-safe.

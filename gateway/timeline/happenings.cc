@@ -2,6 +2,7 @@
 
 #include "common/api/status/node_state.h"
 #include "common/api/status/problems.h"
+#include "gateway/timeline/changes.h"
 
 namespace dunlin::gateway {
 
@@ -211,7 +212,11 @@ void HappeningRecorder::note_alert(const ManagedRule& managed, const NodeId& nod
                        (known->second.number == number || (was_firing && is_first_look));
   const std::string identity = key + " " + std::to_string(number);
   const auto detail = [&](const std::string& value, Wording::Tense tense = Wording::Tense::fires) {
-    const Wording::Series named{*managed.condition, id, managed.instances.at(node).device, series};
+    std::optional<rules::Condition> titled;
+    if (managed.condition->query && is_untitled_query(managed.row.rule.condition))
+      titled.emplace(*managed.condition).query->title = rule;
+    const Wording::Series named{titled ? *titled : *managed.condition, id,
+                                managed.instances.at(node).device, series};
     return value.empty() && !managed.query
                ? alerts_.wording().sensor(named) + ": " + state.condition
                : alerts_.wording().summary(named, value, tense);

@@ -2,7 +2,7 @@
 import { request, session, streams } from "../api";
 import { Child, button, h, muted, placeholder, table, update } from "../dom";
 import { ago, localWords, members, status } from "../fleet";
-import { MINUTE, SECOND, number } from "../format";
+import { MINUTE, SECOND, number, withoutNoisyNumbers } from "../format";
 import { kindOf } from "../input_kinds";
 import { Page } from "../page";
 import { runCommand } from "./device_commands";
@@ -30,7 +30,7 @@ function lastReading(node: string, row: Row, arrived: Map<string, unknown>) {
   const { name, last_reading: text, reading_us: time } = row;
   if (!text) return text === null && muted("None");
   const [stream] = text.split(/\{| {2}/);
-  return dated(h("code", { class: "device-reading" }, text), time, " · ",
+  return dated(h("code", { class: "device-reading" }, withoutNoisyNumbers(text)), time, " · ",
     !arrived.has(stream) ? "not sent yet" : h("a", { href: `#/explore?${new URLSearchParams({ stream, node })}`,
       "aria-label": `Show the chart of ${name}` }, "Show the chart"));
 }

@@ -1,6 +1,7 @@
 // Shows what an input has read in a test.
 import { Child, foreignProse, h, muted } from "../dom";
 import { localWords } from "../fleet";
+import { withoutNoisyNumbers } from "../format";
 
 // The answer of POST /v1/inputs/test.
 export interface Trial {
@@ -24,7 +25,8 @@ function messageItems(messages: Trial["messages"]) {
   return sorted.map(({ source, raw, readings, errors }, index) => h("li", {},
     (source || raw) && h("div", {}, source !== sorted[index - 1]?.source && muted(source),
       h("code", {}, raw)),
-    h("div", {}, readings.map(reading => h("b", {}, h("code", {}, reading))), errorsOf(errors))));
+    h("div", {}, readings.map(reading => h("b", {}, h("code", {}, withoutNoisyNumbers(reading)))),
+      errorsOf(errors))));
 }
 
 export const isSilent = ({ messages }: Trial) => !messages.length;

@@ -4,7 +4,7 @@ import { Catalog } from "../chart_query";
 import { hasCells } from "../device_groups";
 import { Child, button, h, icon, muted, prose } from "../dom";
 import { isAlone, members, nameOf, now } from "../fleet";
-import { DAY, count, moment, withLocalTimes } from "../format";
+import { DAY, count, moment, withLocalTimes, withoutNoisyNumbers } from "../format";
 import { describe, describedStreams, fieldLabel, sensorLabel } from "../metadata";
 import { Tags } from "../tags";
 
@@ -175,7 +175,7 @@ export function detailOf({ kind, action, subject, detail }: Entry): Child {
   if (kind === "device" && action === "appeared") return detail && hasCells() && `in the cell ${detail}`;
   const text = withLocalTimes(detail)
     .replace(/\b[\da-f]{32}\b/g, id => (members.has(id) ? nameOf(id) : id));
-  return kind === "problem" ? prose(text) : text;
+  return kind === "problem" ? prose(text) : kind === "alert" ? withoutNoisyNumbers(text) : text;
 }
 
 function line(entry: Entry, text: Child, detail: Child, control?: Child) {
