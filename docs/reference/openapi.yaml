@@ -827,6 +827,7 @@ paths:
                 settings: {type: object, additionalProperties: {type: string, nullable: true}}
                 force: {type: boolean, description: Skips the check of keys and values.}
                 confirm: {type: boolean, description: Accepts that devices are unreachable for over a day.}
+                expected: {$ref: "#/components/schemas/Expected"}
             example: {scopes: ["cell:north"], settings: {log.level: debug}}
       responses: *object
   /v1/configuration:
@@ -951,6 +952,7 @@ paths:
     get: {operationId: listRules, tags: [management, gateway], summary: Lists the rules and their states., responses: *rows}
   /v1/rules/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: warm}]
+    get: {operationId: getRule, tags: [management, gateway], summary: Gives a rule as it is saved., responses: *object}
     put:
       operationId: putRule
       tags: [management, gateway]
@@ -967,9 +969,10 @@ paths:
                 scope: {type: string}
                 notify: {type: string, description: "Channels, separated by commas, or * for the default channels."}
                 switch: {type: string}
+                expected: {$ref: "#/components/schemas/Expected"}
             example: {condition: freezer.temperature > -15 for 10m, scope: fleet}
       responses: *object
-    delete: {operationId: deleteRule, tags: [management, gateway], summary: Removes a rule., responses: *object}
+    delete: {operationId: deleteRule, tags: [management, gateway], summary: Removes a rule. A body may have `expected`., responses: *object}
   /v1/formulas/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: fahrenheit}]
     put:
@@ -986,9 +989,10 @@ paths:
               properties:
                 formula: {type: string}
                 timezone: {type: string}
+                expected: {$ref: "#/components/schemas/Expected"}
             example: {formula: air.t * 1.8 + 32}
       responses: *object
-    delete: {operationId: deleteFormula, tags: [management, gateway], summary: Removes a computed value., responses: *object}
+    delete: {operationId: deleteFormula, tags: [management, gateway], summary: Removes a computed value. A body may have `expected`., responses: *object}
   /v1/alerts:
     get:
       operationId: listAlerts
@@ -1045,6 +1049,7 @@ paths:
                 resend: {type: string}
                 timezone: *oneOrMore
                 console_url: {type: string}
+                expected: {$ref: "#/components/schemas/Expected"}
             example: {type: ntfy, url: "http://127.0.0.1:1/freezers", timezone: "+01:00"}
       responses: *object
     post:
@@ -1053,7 +1058,7 @@ paths:
       summary: Tests these settings, or else the existing channel. Answers with `delivered` and `error`.
       requestBody: *channel
       responses: *object
-    delete: {operationId: deleteChannel, tags: [management, gateway], summary: Removes a channel., responses: *object}
+    delete: {operationId: deleteChannel, tags: [management, gateway], summary: Removes a channel. A body may have `expected`., responses: *object}
   /v1/episodes:
     get:
       operationId: listEpisodes
@@ -1103,6 +1108,7 @@ paths:
                 tags: {type: object, additionalProperties: {type: string}}
                 reason: {type: string}
                 seconds: {type: number}
+                expected: {$ref: "#/components/schemas/Expected"}
             example: {rule: "*", seconds: 7200}
       responses: *object
   /v1/silences/end:
@@ -1237,6 +1243,7 @@ paths:
             schema:
               type: object
               required: [scope]
+              allOf: [{properties: {expected: {$ref: "#/components/schemas/Expected"}}}]
               properties: &definition
                 scope: {type: string}
                 name: {type: string}
@@ -1275,7 +1282,7 @@ paths:
             schema:
               type: object
               required: [scope, name]
-              properties: {scope: {type: string}, name: {type: string}}
+              properties: {scope: {type: string}, name: {type: string}, expected: {$ref: "#/components/schemas/Expected"}}
             example: {scope: "label:pumps", name: board}
       responses: *object
   /v1/inputs/test:
@@ -1474,7 +1481,7 @@ paths:
           application/json:
             schema:
               type: object
-              properties: {role: {type: string}, password: {type: string}, labels: {$ref: "#/components/schemas/Texts"}}
+              properties: {role: {type: string}, password: {type: string}, labels: {$ref: "#/components/schemas/Texts"}, expected: {$ref: "#/components/schemas/Expected"}}
             example: {role: operator}
       responses: *object
     delete: {operationId: removeUser, tags: [access, gateway], summary: Removes a user with their sessions and tokens., responses: *done}
@@ -1668,6 +1675,7 @@ components:
 
   schemas:
     Texts: {type: array, items: {type: string}}
+    Expected: {nullable: true, description: "What the client has seen, or null for nothing. If it is outdated, the answer is 409. See Simultaneous edits in http.md."}
     Time: {type: string, description: "Microseconds, or a text such as 2026-11-22 10:30 in UTC."}
     Values: {type: array, items: {type: array, items: {}}}
     Rows:
