@@ -1,5 +1,6 @@
 // The administrator's page: people, the access tokens of programs, and the join tokens of devices.
 import { Rows, request, send, session } from "../api";
+import { unlessChanged } from "../conflict";
 import { allLabels, loadGroups } from "../device_groups";
 import { ask, copyable, field, inform, notify, select } from "../dialog";
 import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
@@ -8,7 +9,8 @@ import { Page } from "../page";
 import { PASSWORD_HINT, nameInput, passwordInput } from "../sign_in";
 import { hasAuthority } from "./membership";
 
-interface User { name: string; role: string; created: string; labels: string[] }
+interface Rights { role: string; labels: string[] }
+interface User extends Rights { name: string; created: string }
 interface JoinToken {
   id: string; role: string; name: string; cell: string; uses: number; used: number;
   expires: string; by: string;
@@ -19,6 +21,8 @@ const ROLES: [string, string][] = [["viewer", "Viewer: only reads"],
   ["administrator", "Administrator: also decides who has access"]];
 
 const pathOf = (list: string, name: string) => `v1/${list}/${encodeURIComponent(name)}`;
+
+const rightsText = ({ role, labels }: Rights) => role + (labels.length ? ` of ${labels.join(", ")}` : "");
 
 // Returns a button that deletes `path` after a question.
 function removal(action: string, name: string, effect: string, path: string, done: () => unknown) {
@@ -66,9 +70,14 @@ function editPerson(done: () => unknown, user?: User) {
         ? "Leave it empty to keep the password. A new one signs the user out."
         : `${PASSWORD_HINT} The user can change it.`)],
     async submit() {
-      await send("POST", user ? pathOf("users", user.name) : "v1/users", { role: role.value,
-        labels: limit.chosen(),
-        password: password.value || undefined, name: user ? undefined : name.value.trim() });
+      const wanted = { role: role.value, labels: limit.chosen(), password: password.value || undefined };
+      function post(expected: Rights | null) {
+        if (expected) return send("POST", pathOf("users", name.value), { ...wanted, expected });
+        if (!wanted.password) throw new Error("Enter a password to add the user again.");
+        return send("POST", "v1/users", { ...wanted, name: name.value.trim() });
+      }
+      await (!user ? post(null) : unlessChanged(
+        { what: `the user ${user.name}`, seen: { role: user.role, labels: user.labels }, show: rightsText }, post));
       notify(`The user ${name.value} is saved.`);
       done();
     },
@@ -123,9 +132,8 @@ function listing(page: Page, title: string, about: string, columns: string[],
 const people = (page: Page) => listing(page, "Users", "Users sign in with a name and a password.",
   ["Name", "Role", "Added"], reload => button("Add a user", () => editPerson(reload)),
   async reload => (await request<{ users: User[] }>("GET", "v1/users")).users.map(user => {
-    const { name, role, created, labels } = user, own = name === session.name;
-    return [[name, own && muted(" (you)")],
-      [role, labels.length > 0 && ` of ${labels.join(", ")}`], withLocalTimes(created),
+    const { name, created } = user, own = name === session.name;
+    return [[name, own && muted(" (you)")], rightsText(user), withLocalTimes(created),
       !own && [button("Edit", () => editPerson(reload, user), { "aria-label": `Edit ${name}` }), " ",
         removal("Remove", name, "This deletes the user, and revokes the tokens that they have made.",
           pathOf("users", name), reload)]];

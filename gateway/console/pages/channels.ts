@@ -1,5 +1,6 @@
 // Lists the channels, and has the dialogs that add, change, test and remove one.
 import { Refusal, Rows, records, request, send } from "../api";
+import { asNew, unlessChanged } from "../conflict";
 import { ask, field, hyphenate, inform, notify, select } from "../dialog";
 import { button, fill, h, muted } from "../dom";
 import { sentence } from "./rule_preview";
@@ -47,6 +48,13 @@ const explained = ({ message }: Error) => sentence(message
   .replace(/^(\w+): /, (all, key) => (LABELS[key] ? `${LABELS[key]}: ` : all))
   .replace(/`?plain = true`?/, `"${PLAIN}"`));
 
+const summaryOf = (settings: Settings) => [
+  h("b", {}, `${typeText(settings.type ?? "")}, ${settings.server}`),
+  Object.entries({ ...LABELS, repeat: "Repeat alerts" }).map(([key, label]) => {
+    const values = [settings[key as keyof Settings] ?? []].flat().slice(0, key === "timezone" ? 1 : undefined);
+    return values.join("") && muted(`${label}: ${values.join(", ")}`);
+  })];
+
 async function showTest(place: Element, name: string, settings: object) {
   const pending = muted("Sending…");
   fill(place, pending);
@@ -71,8 +79,8 @@ function ownZone() {
 
 async function openEditor(onSaved: (name: string) => unknown, given?: Channel) {
   const edits = given?.source === "console";
-  const { server, has_password, has_token, ...stored }: Settings =
-    edits ? await request<Settings>("GET", pathOf(given.channel)) : {};
+  const seen: Settings = edits ? await request<Settings>("GET", pathOf(given.channel)) : {};
+  const { server, has_password, has_token, ...stored } = seen;
   const taken = new Set((await listChannels()).map(each => each.channel));
   const zones = [stored.timezone ?? ownZone()].flat();
   const initial: Record<string, unknown> = {
@@ -144,11 +152,10 @@ async function openEditor(onSaved: (name: string) => unknown, given?: Channel) {
   }
 
   async function submit() {
-    if (!given && (await listChannels()).some(each => each.channel === name.value)) {
-      throw new Error("Another channel has this name.");
-    }
-    await send("PUT", pathOf(name.value), settings())
-      .catch(error => Promise.reject(new Error(explained(error))));
+    if (!given && taken.has(name.value)) throw new Error("Another channel has this name.");
+    const put = (expected: Settings | null) => send("PUT", pathOf(name.value), { ...settings(), expected });
+    await (edits ? unlessChanged({ what: `the channel ${name.value}`, seen, show: summaryOf }, put)
+      : asNew("channel", put)).catch(error => Promise.reject(new Error(explained(error))));
     notify(`The channel ${name.value} is saved.`);
     onSaved(name.value);
   }
@@ -178,13 +185,16 @@ export const editChannel = (onSaved: (name: string) => unknown, given?: Channel)
   openEditor(onSaved, given).catch(error => notify(`The editor cannot open: ${error.message}`));
 
 // `rules` are the names of the rules that notify the channel.
-export function removeChannel(name: string, rules: string[], onRemoved: () => unknown) {
+export async function removeChannel(name: string, rules: string[], onRemoved: () => unknown) {
+  const seen = await request<Settings>("GET", pathOf(name)).catch(error => notify(explained(error)));
+  if (!seen) return;
   ask({
     title: `Remove the channel ${name}?`, action: "Remove channel", danger: true,
     body: h("p", {}, "Dunlin forgets its address and login. ",
       rules.length ? `These rules still name it: ${rules.join(", ")}.` : "No rule names it."),
     async submit() {
-      await request("DELETE", pathOf(name));
+      await unlessChanged({ what: `the channel ${name}`, seen, show: summaryOf, deletes: true },
+        expected => send("DELETE", pathOf(name), { expected }));
       notify(`The channel ${name} is removed.`);
       onRemoved();
     },

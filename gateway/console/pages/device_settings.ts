@@ -1,5 +1,6 @@
 // Shows a device's wanted and reported settings, and changes a setting for any scope.
 import { Rows, anySql, records, request, sql } from "../api";
+import { unlessChanged } from "../conflict";
 import { ask, confirmingPost, field, notify, select } from "../dialog";
 import { button, h, muted, placeholder, prose, table, update } from "../dom";
 import { members } from "../fleet";
@@ -25,8 +26,13 @@ const EXAMPLES = new Map(Object.entries({
 // lists them only if the device refuses them.
 const isInput = (key: string) => /^input\.[^.]+(\.password)?$/.test(key);
 
-// Returns the values of the plan by key and scope. The newest row for a device's name, id or former
-// boards stands under its id.
+// The member `expected` of POST /v1/settings: values by scope and key.
+type Stored = Record<string, Record<string, string | null>>;
+const storedAs = (key: string, scopes: string[], valueOf: (scope: string) => string | null | undefined) =>
+  Object.fromEntries(scopes.map(scope => [scope, { [key]: valueOf(scope) ?? null }])) as Stored;
+
+// Returns the values of the plan by key and scope. In `values`, the newest row for a device's name, id
+// or former boards stands under its id. `stored` has the rows as they are.
 async function loadPlan(devices: Device[]) {
   const { rows, truncated } = await anySql<[string, string, string | null]>(
     "SELECT key, scope, value FROM fleet_settings ORDER BY time", [], { limit: 100_000 });
@@ -46,13 +52,15 @@ async function loadPlan(devices: Device[]) {
     }
   }
   const values = new Map<string, Map<string, string>>();
+  const stored = new Map<string, Map<string, string | null>>();
   for (const [key, written, value] of rows) {
+    stored.set(key, (stored.get(key) ?? new Map()).set(written, value));
     for (const scope of meant.get(written) ?? [written]) {
       if (value === null) values.get(key)?.delete(scope);
       else values.set(key, (values.get(key) ?? new Map()).set(scope, value));
     }
   }
-  return values;
+  return { values, stored };
 }
 
 // Sorts the devices of a target into those whose value changes, and those that a narrower scope
@@ -71,18 +79,18 @@ function effectOf(target: Target, present: Map<string, string>, removes: boolean
 
 // Returns a warning about the devices that will refuse the settings, or "".
 async function saveSettings(
-  scopes: string[], settings: Record<string, string | null>, post: ReturnType<typeof confirmingPost>,
+  expected: Stored, settings: Record<string, string | null>, post: ReturnType<typeof confirmingPost>,
 ) {
-  const { warnings = [] } = await post({ scopes, settings });
+  const { warnings = [] } = await post({ scopes: Object.keys(expected), settings, expected });
   return warnings.map(warning => ` But ${warning}`).join("");
 }
 
-// Writes the former values back. `before` has them by scope.
-async function restore(key: string, scopes: string[], before: Map<string, string>) {
+// Writes the former values back, unless somebody has changed `saved`. `before` has them by scope.
+async function restore(key: string, saved: string | null, scopes: string[], before: Map<string, string>) {
   const post = confirmingPost("v1/settings");
   for (const value of new Set(scopes.map(scope => before.get(scope)))) {
     await writeInBatches(scopes.filter(scope => before.get(scope) === value), new Set(),
-      batch => saveSettings(batch, { [key]: value ?? null }, post));
+      batch => saveSettings(storedAs(key, batch, () => saved), { [key]: value ?? null }, post));
   }
 }
 
@@ -92,7 +100,7 @@ export async function changeSetting(
   ids: string[], edited?: Pick<Setting, "key" | "wanted" | "scope">,
 ) {
   const known = await loadDevices();
-  const plan = await loadPlan([...known.values()]);
+  const { values: plan, stored } = await loadPlan([...known.values()]);
   const targets = targetsFor(ids, known);
   const origin = edited?.scope ?? "";
   const keys = new Set([...plan.keys(), ...EXAMPLES.keys()].filter(each => !isInput(each)));
@@ -130,15 +138,27 @@ export async function changeSetting(
   }
 
   async function submit() {
-    const name = key.value.trim(), before = present();
+    const name = key.value.trim(), before = new Map(present());
     const scopes = target().scopes.filter(each => !remove.checked || before.has(each));
-    const settings = { [name]: remove.checked ? null : value.value.trim() };
+    const saved = remove.checked ? null : value.value.trim();
     let warning = "";
     const post = confirmingPost("v1/settings");
-    await writeInBatches(scopes, done,
-      async batch => (warning += await saveSettings(batch, settings, post)));
+    const show = (all: Stored) => [...new Set(Object.values(all).map(each => each[name]))]
+      .map(each => (each === null ? muted("not set") : h("pre", {}, each)));
+    await writeInBatches(scopes, done, batch => {
+      const seen = storedAs(name, batch, each => stored.get(name)?.get(each));
+      return unlessChanged({ what: name, seen, show }, async expected => {
+        warning += await saveSettings(expected!, { [name]: saved }, post);
+        // Undo must bring back the change that the user has replaced.
+        for (const [each, { [name]: theirs }] of Object.entries(expected!)) {
+          if (theirs === seen[each][name]) continue;
+          if (theirs === null) before.delete(each);
+          else before.set(each, theirs);
+        }
+      });
+    });
     notify(`${name} is ${remove.checked ? "removed" : "set"}.${warning}`,
-      () => restore(name, scopes, before));
+      () => restore(name, saved, scopes, before));
   }
 
   const { form, confirm } = ask({

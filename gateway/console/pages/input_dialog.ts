@@ -1,5 +1,6 @@
 // The dialog that adds, tests, edits and removes a whole input.
 import { Refusal, request, send, session } from "../api";
+import { isStale, unlessChanged } from "../conflict";
 import { ask, confirmingPost, field, hyphenate, inform, notify, select } from "../dialog";
 import { Child, button, fill, h, muted, prose, update } from "../dom";
 import { isInFleet, members, nameOf } from "../fleet";
@@ -18,7 +19,7 @@ import { Trial, isSilent, trialResult } from "./input_trial";
 
 // An input of GET /v1/inputs/definitions.
 export interface Defined {
-  name: string; scope: string | null; input: Definition; pending: string | null;
+  name: string; scope: string | null; input: Definition; toml: string; pending: string | null;
   overrides?: boolean;  // hides a definition of the device's files or of a wider scope
 }
 
@@ -130,10 +131,11 @@ class InputDialog {
   private offers?: { node: string; lists?: Parameters<Form["offer"]>[0] };
   private timer = 0;
 
-  // `taken` has the names of the inputs that the first device has.
+  // `taken` has the names of the inputs that the first device has. `seen` has the TOML of the edited
+  // input in each scope that has it.
   constructor(private readonly targets: Target[], private readonly taken: string[],
     private readonly saved: () => unknown, private readonly edited?: Defined,
-    private readonly initial?: Entries) {
+    private readonly initial?: Entries, private readonly seen = new Map<string, string>()) {
     this.scope = select(targets.map(each => [each.value, each.label]));
     if (initial) this.showForm(initial);
     else this.showChooser();
@@ -320,14 +322,17 @@ class InputDialog {
     clearErrors(this.body);
     this.running?.abort();
     fill(this.result);
-    // Saving under a present name would replace that input.
-    if (!this.edited && (this.taken.includes(name) || value &&
-      (await loadDefinitions(value)).inputs.some(each => each.name === name))) {
+    const refuseName = () => {
       markError(this.nameField, "Another input has this name.");
       this.showFirstMistake();
       throw new Error();
-    }
-    let warnings = await this.post("v1/inputs", scopes, definition).catch(error => {
+    };
+    if (this.taken.includes(name)) refuseName();
+    // For several devices, the form says that it replaces their inputs of this name.
+    const saving = this.edited ? this.change("v1/inputs", scopes[0], definition)
+      : this.post("v1/inputs", scopes, { ...definition, expected: scopes.length > 1 ? undefined : null });
+    let warnings = await saving.catch(error => {
+      if (isStale(error)) refuseName();
       throw this.markMistakes(error) ? new Error() : error;
     });
     // The device's own definition would hide the new one. Delete it only now, so that a refusal
@@ -346,6 +351,14 @@ class InputDialog {
       warnings.push(...answer.warnings ?? []);
     }
     return warnings;
+  }
+
+  // Changes or removes the edited input, unless somebody else has done so.
+  private change(path: string, scope: string, body: object) {
+    return unlessChanged({
+      what: `the input ${this.edited!.name}`, seen: this.seen.get(scope) ?? null,
+      show: toml => h("pre", {}, toml), deletes: path.endsWith("/remove"),
+    }, expected => this.post(path, [scope], { ...body, expected }));
   }
 
   private done(text: string, warnings: string[]) {
@@ -387,7 +400,7 @@ class InputDialog {
       submit: async () => {
         // Retire only the sensors that the user has ticked in the list.
         const retiring = [...boxes].filter(([box]) => box.checked).map(([, sensor]) => sensor);
-        const warnings = await this.post("v1/inputs/remove", targets[from.selectedIndex].scopes, { name });
+        const warnings = await this.change("v1/inputs/remove", targets[from.selectedIndex].scopes[0], { name });
         await setRetired(retiring, true, [...boxes.values()]);
         this.dialog.close();
         this.done(`${name} is removed.` +
@@ -419,16 +432,19 @@ export async function editInput(id: string, edited: Defined, saved: () => unknow
   const rest = entries.filter(([name]) => !inForm.has(name));
   const [all, { toml }] = await Promise.all([targetsOf([id]), !rest.length ? { toml: "" }
     : send<{ toml: string }>("POST", "v1/inputs/check", { input: Object.fromEntries(rest) })]);
+  const seen = new Map([[all[0].scopes[0], edited.toml]]);
+  await Promise.all(all.slice(1).map(async ({ value }) => {
+    const found = (await loadDefinitions(value)).inputs.find(each => each.name === edited.name);
+    if (found) seen.set(value, found.toml);
+  }));
   // The narrowest scope that has this input would hide all wider ones from this device.
-  const hasInput = await Promise.all(all.map(async ({ value }) => value === edited.scope ||
-    Boolean(value && edited.overrides &&
-      (await loadDefinitions(value)).inputs.some(each => each.name === edited.name))));
+  const hasInput = all.map(({ value }) => value === edited.scope || Boolean(edited.overrides && seen.has(value)));
   const targets = all.slice(0, hasInput.indexOf(true) + 1 || all.length);
   return new InputDialog(targets, [], saved, edited, {
     kind: kind.title, name: edited.name, scope: edited.scope ?? "",
     input: Object.fromEntries(entries.filter(([name]) => inForm.has(name))),
     toml: toml.replace(/^\[\[input\]\]\n/, "").trim(),
-  });
+  }, seen);
 }
 
 // Asks whether to undo the change or the removal of an input for the device `id`.

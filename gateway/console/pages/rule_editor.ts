@@ -1,6 +1,7 @@
 // The dialogs that add, change and delete a rule.
 import "./rule_editor.css";
-import { Refusal, Rows, isNumeric, isTag, records, request, send, session, sql, streams } from "../api";
+import { Refusal, Rows, isNumeric, isTag, records, request, send, session, streams } from "../api";
+import { asNew, unlessChanged } from "../conflict";
 import { isOffered, loadGroups } from "../device_groups";
 import { ask, field, hyphenate, notify, select } from "../dialog";
 import { button, h, muted } from "../dom";
@@ -18,7 +19,7 @@ import { FormulaForm } from "./formula_form";
 import { KINDS } from "./formula_kinds";
 import { RulePreview, sentence } from "./rule_preview";
 
-// The body of PUT /v1/rules/NAME.
+// The answer of GET /v1/rules/NAME, and the body of its PUT.
 interface Rule { condition: string; scope: string; notify: string; switch: string }
 
 // With `name`, the editor changes that rule. The other members suggest a new one.
@@ -37,20 +38,19 @@ export function scopeText(scope: string) {
   return kind === "device" ? (members.has(name) ? nameOf(name) : name) : `${kind} ${name}`;
 }
 
-async function storedRules() {
-  const rows = records<Rule & { name: string }>(await sql(
-    `SELECT name, ifnull(condition, '') AS condition, ifnull(scope, '') AS scope,
-      ifnull(notify, '') AS notify, ifnull(switch, '') AS switch FROM fleet_rules`));
-  // The table marks the scope of a query with a prefix.
-  return new Map(rows.map(({ name, ...rule }) =>
-    [name, { ...rule, scope: rule.scope.replace(/^query:/, "") }]));
-}
+// Returns the channels that each rule notifies now. A default rule itself only says "*".
+const channelsOfRules = async () => new Map(records<{ rule: string; notify: string }>(
+  await request<Rows>("GET", "v1/rules")).map(each => [each.rule, channelsIn(each.notify)]));
 
-// Returns the channels that a rule notifies now. The table does not name those of a default rule.
-async function presentChannels(name?: string) {
-  const rows = name ? records<Rule & { rule: string }>(await request<Rows>("GET", "v1/rules")) : [];
-  return channelsIn(rows.find(each => each.rule === name)?.notify ?? "");
-}
+const storedRule = (name: string) => request<Rule>("GET", pathOf(name)).catch((error: Refusal) => {
+  throw error.code === "not_found" ? new Error(`Somebody has deleted the rule ${name}.`) : error;
+});
+
+const summaryOf = (rule: Rule) => [h("pre", {}, formulaIn(rule.condition) ?? rule.condition), muted([
+  !isAlone() && `Applies to ${scopeText(rule.scope)}`,
+  `Notifies ${rule.notify === "*" ? "the channels of the other rules" : channelsIn(rule.notify).join(", ") || "nobody"}`,
+  rule.switch && `Switches ${rule.switch}`,
+].filter(Boolean).join(" · "))];
 
 // Returns the ids of the nodes in each scope.
 async function scopes() {
@@ -88,18 +88,18 @@ function nameFor({ stream, field, test }: Comparison) {
 }
 
 // Adds a number to a name that a rule has.
-function freeName(base: string, rules: Map<string, Rule>) {
+function freeName(base: string, rules: Map<string, unknown>) {
   let name = base;
   for (let number = 2; rules.has(name); number++) name = `${base}-${number}`;
   return name;
 }
 
 async function openEditor(given: Suggestion) {
-  const [catalog, stored, nodesIn, known, chosen] = await Promise.all([withViews(streams(), true),
-    storedRules(), scopes(), listChannels(), presentChannels(given.name), loadMetadata()]);
+  const [catalog, rules, edited, nodesIn, known] = await Promise.all([withViews(streams(), true),
+    channelsOfRules(), given.name ? storedRule(given.name) : undefined, scopes(), listChannels(),
+    loadMetadata()]);
   const configured = known.filter(each => !each.problem).map(each => each.channel);
-  let rules = stored;
-  const edited = given.name ? rules.get(given.name) : undefined;
+  const chosen = rules.get(given.name ?? "") ?? [];
   const stream = given.stream ?? [...catalog.keys()][0] ?? "*";
   const fields = (catalog.get(stream) ?? []).filter(each => !isTag(each));
   const watched = given.field ?? (fields.find(isNumeric) ?? fields[0])?.name ?? "";
@@ -167,14 +167,18 @@ async function openEditor(given: Suggestion) {
 
   async function submit() {
     const saved = name.value, text = await condition();
-    rules = await storedRules();
-    if (!edited && rules.has(saved)) throw new Error("Another rule has this name.");
-    const { replaced } = await send<{ replaced: Rule | null }>("PUT", pathOf(saved), {
-      ...rules.get(saved), condition: text, scope: scope.value,
-      notify: boxes().filter(box => box.checked).map(box => box.value).join(",") || unticked,
-    });
-    notify(["The rule ", h("a", { href: `#/alerts?rule=${saved}` }, saved), " is saved."],
-      () => (replaced ? send("PUT", pathOf(saved), replaced) : request("DELETE", pathOf(saved))));
+    const ticked = boxes().filter(box => box.checked).map(box => box.value).join(",") || unticked;
+    async function put(expected: Rule | null) {
+      // The form has no control for the output.
+      const rule = { scope: scope.value, notify: ticked, switch: (expected ?? edited)?.switch ?? "" };
+      const answer = await send<{ condition: string }>("PUT", pathOf(saved),
+        { ...rule, condition: text, expected });
+      const undo = { ...expected, expected: { ...rule, condition: answer.condition } };
+      notify(["The rule ", h("a", { href: `#/alerts?rule=${saved}` }, saved), " is saved."],
+        () => send(expected ? "PUT" : "DELETE", pathOf(saved), undo));
+    }
+    await (edited ? unlessChanged({ what: `the rule ${saved}`, seen: edited, show: summaryOf }, put)
+      : asNew("rule", put));
   }
 
   refresh();
@@ -197,13 +201,11 @@ export const editRule = (given: Suggestion = {}) =>
   openEditor(given).catch(error => notify(`The rule editor cannot open: ${error.message}`));
 
 // Asks before it deletes a rule. `effect` says what else the user will notice.
-export function deleteRule(name: string, effect: string) {
-  ask({
-    title: `Delete the rule ${name}?`, body: h("p", {}, effect),
-      action: "Delete rule", danger: true,
-    async submit() {
-      const { removed } = await request<{ removed: Rule }>("DELETE", pathOf(name));
-      notify(`The rule ${name} is deleted.`, () => send("PUT", pathOf(name), removed));
-    },
-  });
-}
+export const deleteRule = (name: string, effect: string) => storedRule(name).then(seen => ask({
+  title: `Delete the rule ${name}?`, body: h("p", {}, effect), action: "Delete rule", danger: true,
+  async submit() {
+    const { removed } = await unlessChanged({ what: `the rule ${name}`, seen, show: summaryOf, deletes: true },
+      expected => send<{ removed: Rule }>("DELETE", pathOf(name), { expected }));
+    notify(`The rule ${name} is deleted.`, () => send("PUT", pathOf(name), { ...removed, expected: null }));
+  },
+}), error => notify(error.message));

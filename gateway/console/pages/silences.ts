@@ -1,6 +1,7 @@
 // The dialogs that acknowledge and silence alerts, and that end a silence.
-import { records, send, sql } from "../api";
-import { ask, field, notify, select } from "../dialog";
+import { Refusal, records, send, sql } from "../api";
+import { isStale } from "../conflict";
+import { agrees, ask, field, notify, select } from "../dialog";
 import { h } from "../dom";
 import { Alert, tagValues } from "../firing";
 import { members, nameOf, now } from "../fleet";
@@ -70,6 +71,24 @@ export function acknowledge(selection: Selection, firing: Alert[]) {
   });
 }
 
+const minute = (micros: number) => moment(micros / 1000).slice(0, -3);
+
+// A silence replaces the one with the same selection, which may be longer and somebody else's.
+async function startSilence(wanted: object, expected: unknown = null): Promise<{ expires: number }> {
+  try {
+    return await send("POST", "v1/silences", { ...wanted, expected });
+  } catch (error) {
+    if (!isStale(error)) throw error;
+    const present = error.present as { expires: number; reason: string; by: string } | null;
+    if (present && !await agrees("This is silenced already", "Replace the silence", h("p", {},
+      `The silence of ${present.by} lasts until ${minute(present.expires)}.`,
+      present.reason && ` Its reason is “${present.reason}”.`))) {
+      throw new Error("Nothing was saved. The present silence stays.");
+    }
+    return startSilence(wanted, present);
+  }
+}
+
 export function silence(selection: Selection, firing: Alert[]) {
   const alerts = firing.filter(alert => selects(selection, alert)).length;
   const length = select(LENGTHS, "7200"), reason = reasonInput("Defrosting");
@@ -79,9 +98,9 @@ export function silence(selection: Selection, firing: Alert[]) {
       (alerts ? `This includes ${count(alerts, "firing alert")}. ` : "") +
       "Outputs go on switching."), field("For", length), field("Reason (optional)", reason)],
     async submit() {
-      const { expires } = await send<{ expires: number }>("POST", "v1/silences",
+      const { expires } = await startSilence(
         { ...selection, seconds: Number(length.value), reason: reason.value });
-      notify(`The silence lasts until ${moment(expires / 1000).slice(0, -3)}.`);
+      notify(`The silence lasts until ${minute(expires)}.`);
     },
   });
 }
@@ -98,7 +117,9 @@ export function endSilence(ended: Silence, all: Silence[]) {
       ` This also ends ${count(others, "other silence or acknowledgement",
         "other silences and acknowledgements")} of this rule.`),
     async submit() {
-      await send("POST", "v1/silences/end", { rule, device, tags });
+      // It may have run out, or somebody else may have ended it.
+      await send("POST", "v1/silences/end", { rule, device, tags })
+        .catch((error: Refusal) => error.code === "not_found" || Promise.reject(error));
       notify(`The ${kind} has ended.`);
     },
   });
