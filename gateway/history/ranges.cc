@@ -39,8 +39,10 @@ bool arrived_together(const EntryRange& a, const EntryRange& b, Duration now) {
 }  // namespace
 
 Result<void> thin_ranges(Job& job, const Catalog::Log& log, bool short_of_room) {
+  const auto has_points = [](const auto& definition) { return definition.second->has_points(); };
+  const bool shares_points = log.began != 0 && std::ranges::any_of(*log.definitions, has_points);
   // Only the clocks order the points of a device that withholds some of them.
-  if (!short_of_room && log.began != 0 &&
+  if (!short_of_room && shares_points &&
       job.catalog.find({log.log.node, log.log.epoch, kWithheldTrack}))
     return {};
   DUNLIN_ASSIGN(
@@ -52,7 +54,7 @@ Result<void> thin_ranges(Job& job, const Catalog::Log& log, bool short_of_room) 
   for (const series::Correction& each : job.catalog.corrections())
     limits.insert(series::clock_for(each, log));
   // A moved point must keep its place among the points of this log.
-  if (log.began != 0 && !ranges.empty()) {
+  if (shares_points && !ranges.empty()) {
     for (const Catalog::Log& other : job.catalog.logs()) {
       if (other.log.node != log.log.node) continue;
       DUNLIN_ASSIGN(const auto moved,

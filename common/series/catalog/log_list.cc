@@ -109,15 +109,18 @@ Result<RevokedNodes> read_log_list(storage::Connection& db, const Replacements& 
 }
 
 Result<void> order_logs(storage::Connection& db, std::vector<Catalog::Log>& logs) {
-  // It takes a segment for each log, so we do it only for the devices with points in several logs.
-  const auto has_points = [](const auto& definition) { return definition.second->has_points(); };
+  const auto has_points = [](const Catalog::Log* log) {
+    return std::ranges::any_of(*log->definitions,
+                               [](const auto& each) { return each.second->has_points(); });
+  };
   std::map<std::string_view, std::vector<Catalog::Log*>> by_device;
   for (Catalog::Log& log : logs) {
-    if (holds_tables(log.log.track)) continue;
-    if (std::ranges::any_of(*log.definitions, has_points)) by_device[log.node].push_back(&log);
+    if (!holds_tables(log.log.track)) by_device[log.node].push_back(&log);
   }
   for (const auto& [device, own] : by_device) {
-    if (own.size() < 2) continue;
+    // It takes a segment for each log, so we leave out the usual device.
+    const bool has_one_epoch = own.front()->log.epoch == own.back()->log.epoch;
+    if (has_one_epoch && std::ranges::count_if(own, has_points) < 2) continue;
     for (Catalog::Log* const log : own) {
       DUNLIN_ASSIGN(log->began, first_clock_of_epoch(db, log->log));
     }

@@ -25,8 +25,8 @@ struct RevokedNodes {
 Result<RevokedNodes> read_log_list(storage::Connection& db, const Replacements& replaced,
                                    const CatalogFilter& filter, Catalog::Data& catalog);
 
-// Sets Log::began, which decides between points of the same time in different logs. The logs must
-// have their definitions.
+// Sets Log::began, which decides between readings of the same time in different logs. The ids of
+// epochs cannot, because they are random. The logs must have their definitions.
 Result<void> order_logs(storage::Connection& db, std::vector<Catalog::Log>& logs);
 
 }  // namespace dunlin::series
