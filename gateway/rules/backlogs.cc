@@ -4,9 +4,11 @@
 #include <fstream>
 #include <sstream>
 
+#include "common/base/data_files.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/time/wall_clock.h"
 #include "common/security/private_file.h"
+#include "common/series/catalog/rows.h"
 
 namespace dunlin::gateway {
 
@@ -32,6 +34,7 @@ constexpr int kSearchFailuresMax = 3;
 constexpr Duration kSearchRetry = std::chrono::minutes(1);
 constexpr Duration kSearchProblemLasts = std::chrono::hours(1);
 constexpr Duration kSaveBacklogsEvery = std::chrono::minutes(5);
+constexpr Duration kMarkEvery = std::chrono::seconds(10);
 
 void lower_to(std::map<NodeId, UtcMicros>& times, const NodeId& node, UtcMicros time) {
   UtcMicros& known = times.try_emplace(node, time).first->second;
@@ -57,10 +60,6 @@ Backlogs::Backlogs(std::string data_dir, Search search)
 Backlogs::~Backlogs() {
   stop_.request_stop();
   if (running_.valid()) running_.wait();
-  const UtcMicros late = utc_now() - kLateAfter.count();
-  for (const auto& [node, earliest] : arrived_) {
-    if (earliest < late) grow(node, earliest, steady_now());
-  }
   if (unsaved_ && in_use_) save(steady_now());
 }
 
@@ -82,6 +81,29 @@ void Backlogs::grow(const NodeId& node, UtcMicros from, Instant now) {
   backlog.grown_at = now;
   backlog.awaits_reading = false;
   if (from < backlog.saved_from) unsaved_ = urgent_ = true;
+}
+
+Result<void> Backlogs::move_mark(const Moment& now) {
+  mark_at_ = now.mono + kMarkEvery;
+  DUNLIN_ASSIGN(storage::Connection log,
+                storage::Connection::open(log_file_in(data_dir_), SQLITE_OPEN_READONLY));
+  DUNLIN_ASSIGN(const std::int64_t newest,
+                log.query_integer("SELECT coalesce(max(id), 0) FROM segments"));
+  if (!has_marked_ && mark_.time != 0) {
+    DUNLIN_ASSIGN(
+        storage::Statement late,
+        log.prepare("SELECT node, time_min FROM segments s CROSS JOIN logs l ON l.id = s.log"
+                    " WHERE s.id > ?1 AND time_min < ?2 AND time_min <= time_max",
+                    mark_.segment, mark_.time - kLateAfter.count()));
+    DUNLIN_FOR_EACH_ROW(late) {
+      DUNLIN_ASSIGN(const NodeId node, series::read_node(late, 0));
+      grow(node, late.integer(1), now.mono);
+    }
+  }
+  if (!std::exchange(has_marked_, true)) unsaved_ = urgent_ = true;
+  unsaved_ = unsaved_ || newest != mark_.segment;
+  mark_ = {newest, now.utc};
+  return {};
 }
 
 void Backlogs::take_arrivals(const node::NodeReport& report) {
@@ -156,6 +178,8 @@ void Backlogs::update(const Rules& rules, const std::function<bool(const Managed
         can_search_backlog(rule.condition_text(), *rule.condition))
       searched.push_back(&rule);
   }
+  in_use_ = in_use_ || !searched.empty();
+  if (in_use_ && now.mono >= mark_at_) (void)move_mark(now);  // the rules report a failing log
   take_arrivals(report);
   hear(notified, now.utc);
   if (running_.valid() && running_.wait_for(Duration()) == std::future_status::ready)
@@ -174,7 +198,6 @@ void Backlogs::update(const Rules& rules, const std::function<bool(const Managed
     return now.mono > each.second.first + kSearchProblemLasts;
   });
   if (!is_searching() && now.mono >= rests_until_) start(searched, now);
-  in_use_ = in_use_ || !searched.empty();
   if (unsaved_ && in_use_ && now.mono >= save_at_ + (urgent_ ? Duration() : kSaveBacklogsEvery))
     save(now.mono);
 }
@@ -192,8 +215,9 @@ std::map<NodeId, UtcMicros> Backlogs::take_due(Instant now) {
     Backlog& backlog = backlogs_.at(node);
     const bool joins = first.failures == 0 && backlog.failures == 0 &&
                        std::abs(backlog.from - first.from) < kUtcDay / 4;
-    if (nodes.empty() || (joins && nodes.size() < kSearchedNodesMax))
-      nodes[node] = std::exchange(backlog.from, kLatestUtc);
+    if (!nodes.empty() && (!joins || nodes.size() == kSearchedNodesMax)) continue;
+    nodes[node] = std::exchange(backlog.from, kLatestUtc);
+    backlog.awaits_reading = true;
   }
   return nodes;
 }
@@ -274,7 +298,6 @@ void Backlogs::keep(const ManagedRule& rule, const BacklogEpisodes& result,
       // The reading that ends this episode need not be late, and no evaluator may report the end.
       if (Backlog& backlog = backlogs_.at(key.node); !fires_live(rule, key)) {
         if (backlog.from == kLatestUtc) {
-          backlog.awaits_reading = true;
           backlog.not_before =
               now.mono + std::min((now.mono - backlog.grown_at) / 4, kBacklogWaitMax);
         }
@@ -350,8 +373,10 @@ void Backlogs::save(Instant now) {
   const std::map<NodeId, UtcMicros> nodes = unfinished();
   Bytes content;
   CborWriter writer(content);
-  writer.array(3);
+  writer.array(5);
   writer.uint(kBacklogsVersion);
+  writer.integer(mark_.segment);
+  writer.integer(mark_.time);
   writer.array(2 * nodes.size());
   for (const auto& [node, from] : nodes) {
     writer.bytes(node.bytes);
@@ -383,10 +408,13 @@ Result<void> Backlogs::restore() {
   stream << file.rdbuf();
   const std::string content = stream.str();
   CborReader reader(as_bytes(content));
-  DUNLIN_TRY(reader.array_of(3));
+  DUNLIN_TRY(reader.array_of(5));
   DUNLIN_ASSIGN(const std::uint64_t version, reader.uint());
   if (version != kBacklogsVersion)
     return {Errc::unsupported, data_dir_ + kBacklogsFile + " has another version"};
+  DUNLIN_ASSIGN(mark_.segment, reader.integer());
+  DUNLIN_ASSIGN(const UtcMicros marked, reader.integer());
+  mark_.time = std::clamp<UtcMicros>(marked, 0, kLatestUtc);
   DUNLIN_ASSIGN(const std::uint64_t nodes, reader.array());
   for (std::uint64_t left = nodes / 2; left > 0; --left) {
     NodeId node;

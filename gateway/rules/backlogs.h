@@ -70,7 +70,7 @@ class Backlogs {
     UtcMicros from = kLatestUtc;  // readings from this time on have to be searched
     Instant since{}, grown_at{};  // when the first and the last late readings have arrived
     Instant not_before{};
-    bool awaits_reading = false;  // an episode is open, and only a new reading can end it
+    bool awaits_reading = false;  // none has come since the last search began
     int failures = 0;
     UtcMicros saved_from = kLatestUtc;  // what the file has
     bool is_due(Instant now) const;
@@ -82,7 +82,16 @@ class Backlogs {
     Instant started{};
   };
 
+  // note() has been called for the segments up to this id, and all others arrived after this time.
+  struct Mark {
+    std::int64_t segment = 0;
+    UtcMicros time = 0;
+  };
+
   void grow(const NodeId& node, UtcMicros from, Instant now);
+  // Moves the mark to the present. If it is that of the last run, the late readings after it become
+  // backlogs: nobody notes those of a stop, a crash or a start.
+  Result<void> move_mark(const Moment& now);
   void take_arrivals(const node::NodeReport& report);
   void hear(const fleet::NotifiedAlerts& notified, UtcMicros now);
   std::map<NodeId, UtcMicros> take_due(Instant now);
@@ -105,7 +114,9 @@ class Backlogs {
   Job job_;  // the thread owns `results` while it runs
   std::stop_source stop_;
   std::future<void> running_;
-  Instant rests_until_{}, save_at_{};
+  Mark mark_;
+  bool has_marked_ = false;  // in this run
+  Instant rests_until_{}, save_at_{}, mark_at_{};
   bool unsaved_ = false, urgent_ = false;
   bool in_use_ = false;  // without a rule to search for, the file is not needed
 

@@ -55,7 +55,10 @@ class SeriesBacktest {
     const auto found = engine_.series().find(id_.key);
     if (found == engine_.series().end() || !found->second.tested_at) return false;
     const rules::Series& series = found->second;
-    if (series.firing()) visit_(id_, device_, episode_);
+    if (series.firing()) {
+      episode_.last = series.values;
+      visit_(id_, device_, episode_);
+    }
     if (series.verdict == rules::Verdict::no_limit && engine_.condition().has_limits())
       visit_(id_, device_, {.fired = *series.tested_at});
     return true;

@@ -12,6 +12,7 @@ struct PastEpisode {
   std::string value = {};  // the value at `fired`
   // The readings pause unusually long before or within the episode, so some may be yet to come.
   bool has_gap = false;
+  rules::FieldValues last = {};  // the newest values of the series, unless the episode has ended
 };
 using VisitEpisode =
     std::function<void(const rules::SeriesId&, const std::string& device, const PastEpisode&)>;

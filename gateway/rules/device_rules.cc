@@ -291,10 +291,17 @@ void DeviceRules::decide(const Observation& observed) {
 }
 
 bool DeviceRules::begin_late(const std::string& condition, const std::string& key,
-                             const PastEpisode& open) {
+                             const PastEpisode& open, UtcMicros now) {
   const auto hosted = hosted_.find(condition);
-  if (hosted == hosted_.end() || !hosted->second.engine.series().contains(key)) return false;
+  if (hosted == hosted_.end()) return false;
   rules::Engine& engine = hosted->second.engine;
+  // The engine may lack these readings, because a restored one catches up with only an hour.
+  rules::FieldValues values = open.last;
+  for (std::optional<rules::TimedValue>& value : values) {
+    if (value) value->time -= correction().count();
+  }
+  engine.apply(key, {.time = rules::newest_time(values), .values = values, .history = true}, now);
+  if (!engine.series().contains(key)) return false;
   rules::Series& series = engine.series().at(key);
   const UtcMicros began = open.began - correction().count();
   const rules::Episode last = series.alert.episode;

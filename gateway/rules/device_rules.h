@@ -88,7 +88,8 @@ class DeviceRules {
   void decide(const Observation& observed);
   // Fires for an episode of history that is still open, unless the engine knows better. Returns
   // whether it has done so. From then on, the episode is like any other.
-  bool begin_late(const std::string& condition, const std::string& key, const PastEpisode& open);
+  bool begin_late(const std::string& condition, const std::string& key, const PastEpisode& open,
+                  UtcMicros now);
   // Returns the alert states for a followed condition. The key "" is always there, and has the
   // problem of the condition.
   rules::SeriesStates alert_states(const std::string& condition) const;

@@ -333,7 +333,7 @@ bool RuleManager::begin_late(const ManagedRule& rule, const NodeId& node, const 
                              const PastEpisode& open) {
   const auto evaluator = evaluators_.find(node);
   return evaluator != evaluators_.end() &&
-         evaluator->second.begin_late(rule.condition_text(), series, open);
+         evaluator->second.begin_late(rule.condition_text(), series, open, nodes_.now.utc);
 }
 
 UtcMicros RuleManager::end_logged(const ManagedRule& rule, const NodeId& node,

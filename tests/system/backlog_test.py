@@ -50,10 +50,11 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
     file.write_text((lines("imported", range(10, 25), minutes=range(28)) + "\n" +
                      lines("imported-open", range(10, 28), minutes=range(28))).replace("\n", "000\n") + "000\n")
     gate.dunlin("reading", "import", file)
-    batches = [lines("plain", range(30, 150), minutes=range(170)),
+    batches = [lines("plain", range(30, 150)),
                lines("overtaken", range(30, 150), minutes=range(100, 299)),
                lines("overtaken", range(30, 150), minutes=range(100)),
                lines("several", range(30, 50), range(60, 65), range(70, 90), range(100, 120)),
+               lines("open", range(30, 200), minutes=range(200)),
                lines("short", range(30, 39)),
                lines("before", range(-20, 3), minutes=range(-30, 299)),
                lines("silenced", range(30, 150)),
@@ -64,8 +65,6 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
     pond.write(lines("device", range(30, 150)))
     gate.stop()
     gate.start()
-    batches.append(lines("open", range(30, 200), minutes=range(200)))
-    gate.write(batches[-1])
     heard += [("warm", "plain", "ok", 30, 150, 0), ("warm", "overtaken", "ok", 30, 150, 0),
               ("warm", "several", "ok", 100, 120, 2), ("warm", "device", "ok", 30, 150, 0),
               ("twice", "formula", "ok", 30, 150, 0), ("warm", "open", "firing")]
@@ -79,9 +78,24 @@ def test_each_backlog_gives_one_message_with_its_true_times(rig):
     heard += [("warm", "open", "ok")]
     for batch in batches:
         gate.write(batch)
-    gate.write(lines("plain", range(180, 200), minutes=range(170, 299)))
+    gate.write(lines("plain", range(180, 200), minutes=range(180, 200)))
     heard += [("hot", "firing", "ok"), ("hot", "firing", "ok", 30, 39, 0), ("warm", "plain", "ok", 180, 200, 0)]
     rig.eventually(hears, *heard)
+
+
+def test_the_later_of_two_readings_with_one_time_counts_also_after_a_restart(rig):
+    gate = Node(rig, "gateway", "gate", f'[broker]\nurl = "mqtt://127.0.0.1:{rig.free_port()}"\n')
+    at, epochs = int(time.time()) * 10**6 - 100 * MINUTE, []
+    # Each start begins an epoch with a random id. This goes on until one has a lower id than the one before.
+    while epochs == sorted(epochs):
+        gate.stop()
+        gate.start()
+        run = len(epochs)
+        gate.write(f"freezer t={run} {at}")
+        [[epoch]] = gate.sql(f"SELECT epoch FROM stream_freezer WHERE t = {run}")
+        epochs.append(int.from_bytes(bytes.fromhex(epoch), signed=True))
+    same("the episodes", [each["value"] for each in gate.records("/v1/episodes?condition=freezer.t>-1")], [str(run)])
+    same("the latest value", gate.sql("SELECT t FROM freezer('latest')"), [[run]])
 
 
 def test_an_offline_device_counts_its_readings_and_forecasts_when_it_drops_some(rig):

@@ -34,6 +34,7 @@ class BacklogEpisodesTest : public testing::Test {
     backlogs_ = std::make_unique<Backlogs>(
         folder_.path(), [this](const BacklogSearch&, const std::stop_token&) {
           ++searches_;
+          if (std::exchange(reading_comes_, false)) backlogs_->note(key_.node, 0);
           if (fails_) return Result<BacklogEpisodes>(Error{Errc::timeout, "slow"});
           return Result(BacklogEpisodes{{{key_.node.to_string(), ""}, {"pond", stored_}}});
         });
@@ -82,6 +83,7 @@ class BacklogEpisodesTest : public testing::Test {
   std::vector<PastEpisode> stored_;
   int searches_ = 0;
   bool fails_ = false;
+  bool reading_comes_ = false;  // during the next search
   std::unique_ptr<Backlogs> backlogs_;
 };
 
@@ -150,6 +152,13 @@ TEST_F(BacklogEpisodesTest, FindsTheEndOfAnEpisodeInAPresentReadingAfterARestart
   backlogs_->note(key_.node, report_.now.utc);
   pass(5);
   EXPECT_THAT(due(), ElementsAre(20));
+}
+
+TEST_F(BacklogEpisodesTest, SearchesAgainIfAReadingComesDuringTheSearch) {
+  reading_comes_ = true;
+  arrive({{at(20), at(20)}});
+  pass(600);
+  EXPECT_EQ(searches_, 2);
 }
 
 TEST_F(BacklogEpisodesTest, AnOpenEpisodeWithoutAnAlertIsAProblemAndHoldsTheEndedOnesBack) {

@@ -96,6 +96,23 @@ TEST_F(GatewayRules, WaitsForTheBacklogBeforeItBridgesAnOutage) {
   EXPECT_EQ(episode().began, at(60).utc);
 }
 
+TEST_F(GatewayRules, AnOpenBacklogFiresAlthoughTheEngineLacksItsReadings) {
+  follow("air.t > 5 for 10m");
+  const PastEpisode open{.began = at(30).utc, .last = {rules::TimedValue{at(90).utc, 9.0}}};
+  const auto begins = [&](const std::string& room) {
+    return evaluator_.begin_late(condition_, rules::series_key({{"room", room}}), open,
+                                 at(200).utc);
+  };
+  arrives_from("older", 10, 0);
+  arrives_from("newer", 100, 0);
+  EXPECT_EQ(firing(200), "");
+  EXPECT_TRUE(begins("older"));
+  EXPECT_TRUE(begins("unknown"));
+  EXPECT_FALSE(begins("newer"));
+  arrives_from("older", 201, 0);
+  EXPECT_EQ(firing(201), "unknown");
+}
+
 TEST_F(GatewayRules, AValueOfAnOfflineDeviceHoldsUntilItsNextReading) {
   follow("air.t > 5 for 10m");
   arrives(1, 1, 9);
