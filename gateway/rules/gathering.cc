@@ -91,7 +91,9 @@ Instant Gathering::due_at(const Key& key, const rules::Alert& alert) const {
   const Series& series = series_.at(key);
   const Instant round_ends_at = rules_.at(key.rule).round_ends_at;
   const Instant round_began_at = round_ends_at - period_;
-  const Duration hold = alert.state == rules::State::firing ? series.firing_hold : series.ok_hold;
+  Duration hold = alert.state == rules::State::firing ? series.firing_hold : series.ok_hold;
+  if (alert.state == rules::State::firing && series.told.state != rules::State::firing)
+    hold = std::min(hold, kAlarmHoldMax);
   return std::min(series.changed_at + hold,
                   series.told_at < round_began_at ? round_began_at : round_ends_at);
 }

@@ -30,6 +30,9 @@ class Gathering {
   // Each such message multiplies the time for that state, so that the usual spells soon get none.
   static constexpr Duration kFirstHold = std::chrono::seconds(30);
   static constexpr int kHoldFactor = 4;
+  // A channel that believes all to be well learns of an alarm that has lasted this long. That costs
+  // at most one further message for each `ok`.
+  static constexpr Duration kAlarmHoldMax = std::chrono::minutes(10);
 
   // `period` is the time between two rounds, and the calm that ends flapping. 0 gathers nothing.
   explicit Gathering(Duration period) : period_(period) {}

@@ -94,6 +94,19 @@ TEST(Gathering, FlappingHidesNoFire) {
   EXPECT_EQ(all.sensors[2].told_at, kFireAt);
 }
 
+TEST(Gathering, ALastingAlarmWaitsTenMinutesAtMostIfTheChannelKnowsOfNone) {
+  FlappingSensors all;
+  all.add("warm", [](int at) { return at % 6000 >= 3600; });
+  std::size_t messages = 0;
+  while (all.second < 2 * kGatheringDay) {
+    messages += all.run_until(all.second + 5);
+    if ((all.second - 5) % 6000 >= 3600 + 600) {
+      ASSERT_EQ(all.sensors[0].told.state, rules::State::firing) << all.second;
+    }
+  }
+  EXPECT_LE(messages, 60U);
+}
+
 TEST(Gathering, OrdinaryChangesArePromptAlsoAfterFlapping) {
   FlappingSensors all;
   all.add("door", [](int at) { return (at < 3600 || at % kGatheringDay < 50) && at % 10 == 0; });
