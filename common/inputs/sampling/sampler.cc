@@ -204,12 +204,16 @@ class Sampler::Runner final : public InputSink {
       delivered_ = true;
       streams_ = *std::move(streams);
     }
+    noted_silence_ = books_->delivered.silence(contents_);
+    quiet_since_ -= noted_silence_;
   }
 
   static void start(const std::shared_ptr<Runner>& self) {
     self->thread_ = std::thread([self] { self->run(); });
   }
   void request_stop() { stop_.request_stop(); }
+  // Remembers for the next run that the input is overdue, if it is.
+  void note_silence();
   void finish(Clock::time_point deadline);
 
   const std::string& type() const { return type_; }
@@ -296,7 +300,7 @@ class Sampler::Runner final : public InputSink {
                              (!stored_at_ || steady_now() > *stored_at_ + kRanWell);
     return failed_ || hangs() || retries() || only_errors;
   }
-  Duration quiet_for() const { return steady_now() - stored_at_.value_or(started_at_); }
+  Duration quiet_for() const { return steady_now() - stored_at_.value_or(quiet_since_); }
   // Returns whether the owner allows the source to be away now.
   bool may_sleep() const { return quiet_for() < sleep_max_; }
   // A source that sleeps cannot send bad data or refuse a login.
@@ -336,7 +340,6 @@ class Sampler::Runner final : public InputSink {
   bool has_awaited_ = false;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
   RateLimit lasting_warnings_{kLastingWarnEvery, kPlacesMax};
-  const Instant started_at_ = steady_now();
   std::stop_source stop_;
   std::thread thread_;
   std::atomic<bool> caught_up_ = false, doubts_copies_ = false, needs_zone_ = false;
@@ -358,7 +361,9 @@ class Sampler::Runner final : public InputSink {
   Errc last_code_ = Errc::io;
   bool delivered_ = false;  // these settings have given a reading, perhaps in an earlier run
   Duration first_within_;   // when the first reading is due, from the start
-  DeliveredInputs::Streams streams_;  // the first ones, if the input may sleep
+  Instant quiet_since_ = steady_now();    // the start, or earlier if the last run was overdue
+  std::chrono::seconds noted_silence_{};  // see DeliveredInputs::silence()
+  DeliveredInputs::Streams streams_;      // the first ones, if the input may sleep
   std::uint64_t readings_ = 0;
   StreamSchema last_schema_;
   Rows last_reading_{0};
@@ -519,6 +524,15 @@ void Sampler::Runner::note_delivery(const std::string& stream) {
                       streams_.size() < kStreamsGranted && streams_.insert(stream).second;
   const bool is_first = !std::exchange(delivered_, true);
   if ((is_first || is_new) && !contents_.empty()) books_->delivered.note(contents_, streams_);
+  if (std::exchange(noted_silence_, {}).count() > 0) books_->delivered.set_silence(contents_, {});
+}
+
+void Sampler::Runner::note_silence() {
+  const std::lock_guard lock(mutex_);
+  const Duration allowed = delivered_ ? sleep_max_ : first_within_;
+  if (contents_.empty() || overdue().empty() || noted_silence_ >= allowed) return;
+  noted_silence_ = std::chrono::ceil<std::chrono::seconds>(quiet_for());
+  books_->delivered.set_silence(contents_, noted_silence_);
 }
 
 // A peer cannot tell a restore from a reboot. Its neighbours may have rows of the file that it has
@@ -992,6 +1006,7 @@ void Sampler::supervise() {
     const std::lock_guard lock(mutex_);
     for (const auto& runner : runners_) {
       runner->check_for_hang();
+      runner->note_silence();
       reads_files = reads_files || runner->reads_file();
       behind = behind || runner->behind();
       const std::size_t first = problems.size();

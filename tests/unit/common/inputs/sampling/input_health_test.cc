@@ -131,6 +131,20 @@ TEST_F(InputHealth, AnInverterMaySleepForANightButNoLonger) {
   EXPECT_EQ(state().state, "failing") << "sleep does not excuse bad data";
 }
 
+TEST_F(InputHealth, AnOverdueInputStaysSoUntilItsNextReading) {
+  for (const char* const why : {"no first reading", "no reading has come for 16 hours"}) {
+    restart("inverter", 16h);
+    EXPECT_THAT(problems(), IsEmpty());
+    clock_.advance(17h);
+    EXPECT_THAT(problems(), ElementsAre(HasSubstr(why)));
+    EXPECT_THAT(problems(), ElementsAre(HasSubstr(why))) << "this check has saved the file";
+    restart("inverter", 16h);
+    EXPECT_THAT(problems(), ElementsAre(HasSubstr(why)));
+    deliver(10);
+    EXPECT_THAT(problems(), IsEmpty());
+  }
+}
+
 TEST_F(InputHealth, ARefusedLoginIsShownAndIsNoSleep) {
   restart("inverter", 16h);
   sink_.load()->report("mqtt", {Errc::untrusted, "not authorized"});
