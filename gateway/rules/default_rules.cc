@@ -39,6 +39,7 @@ constexpr StreamRule kStreamRules[] = {{"gas-leak", "zigbee2mqtt", "gas"},
                                        {"carbon-monoxide", "zigbee2mqtt", "carbon_monoxide"},
                                        {"esphome-gas-leak", "esphome", "gas_alarm"},
                                        {"esphome-carbon-monoxide", "esphome", "co_alarm"},
+                                       {"shelly-gas-leak", "shelly", "gas_alarm"},
                                        {"carbon-monoxide-", "", "carbon_monoxide"},
                                        {"flood-", "", "flood"},
                                        {"low-battery-", "", "battery", "< 10 until > 20"}};

@@ -72,10 +72,11 @@ def test_detectors_of_gas_get_rules_and_a_burner_gets_none(rig):
     home.write("boiler gas=true,carbon_monoxide=1i,flood=true\nzigbee2mqtt,sensor=hall t=20", "zigbee2mqtt", 1)
     home.gate.dunlin("stream", "rename", "zigbee2mqtt", "zb", "--yes")
     home.gate.write("zigbee2mqtt,sensor=hall carbon_monoxide=true,gas=true\ncellar carbon_monoxide=true\n"
-                    "esphome gas_alarm=true,co_alarm=true\nsump flood=1,batV=2.9")
+                    "esphome gas_alarm=true,co_alarm=true\nsump flood=1,batV=2.9\nshelly gas_alarm=true")
     wanted = {"carbon-monoxide": "zb.carbon_monoxide == true", "gas-leak": "zb.gas == true",
               "carbon-monoxide-cellar": "cellar.carbon_monoxide == true", "flood-sump": "sump.flood == true",
-              "esphome-gas-leak": "esphome.gas_alarm == true", "esphome-carbon-monoxide": "esphome.co_alarm == true"}
+              "esphome-gas-leak": "esphome.gas_alarm == true", "esphome-carbon-monoxide": "esphome.co_alarm == true",
+              "shelly-gas-leak": "shelly.gas_alarm == true"}
     home.has("state", **dict.fromkeys(wanted, "firing"))
     home.hears("carbon-monoxide", "firing hall")
     home.hears("gas-leak", "firing hall")

@@ -24,7 +24,8 @@ constexpr int kAlarmsFileVersion = 1;
 // Returns whether a detector's value is its alarm, and nothing for all other values.
 std::optional<bool> alarm_in(const NamedValue& value) {
   const std::string& name = value.field.name;
-  if (rules::detector_field(name).empty() && name != "carbon_monoxide" && name != "gas") return {};
+  constexpr std::string_view kGases[] = {"carbon_monoxide", "co_alarm", "gas", "gas_alarm"};
+  if (rules::detector_field(name).empty() && std::ranges::count(kGases, name) == 0) return {};
   if (!is_state_value(value)) return {};
   if (equals_literal(value, "1")) return true;
   if (equals_literal(value, "0")) return false;
