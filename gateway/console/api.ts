@@ -1,4 +1,5 @@
 // Requests to the node that served this page. docs/reference/http.md describes the endpoints.
+import { Warned } from "./notes";
 
 export type Value = string | number | bigint | null;
 export interface Rows<Row = Value[]> {
@@ -123,7 +124,7 @@ export function anySql<Row = Value[]>(text: string, params: Value[] = [], option
   const { limit = 10_000, signal, readOnly, saved, range = [], zone } = options;
   const [from, to] = range.map(time => Math.round(time) * 1000);
   const path = `v1/sql?limit=${limit}${readOnly ? "&write=false" : ""}${saved ? "&saved=true" : ""}`;
-  return request<Rows<Row> & { changed?: number; entry?: number; completeness?: { note: string } }>(
+  return request<Rows<Row> & { changed?: number; entry?: number; completeness?: Warned & { note: string } }>(
     "POST", path, JSON.stringify({ sql: text, params, from, to, timezone: zone }), signal);
 }
 

@@ -8,11 +8,12 @@ import { isAlone, nameOf } from "./fleet";
 import { symbol } from "./format";
 import { describe, fieldLabel, tagLabels } from "./metadata";
 import { Range, Selection, Series, Source } from "./series";
-import { inOrder } from "./tags";
+import { DATABASE, inOrder, tagsText } from "./tags";
 
 // A field that has series on the chart's axis. `sample` is that field as one of these has it.
 export interface Part {
   field: Field; own: (node: string) => Field; sample: Field; filter: Filter; series: Series;
+  member: number;  // its place in the subject, which outlasts the renaming of a stream
 }
 // `field` has the unit and the kind of all `parts`. `axes` are those of all series.
 export interface Plan { field: Field; axes: string[]; parts: Part[]; unknown: Field[] }
@@ -63,7 +64,7 @@ export async function planOf(subject: Subject, options: Options, range: Range,
       throw new Unjoinable(`These series cannot be joined: ${axes.join(", ")}. Filter them first.`);
     }
     return [{ field, own: owns[index], sample, filter: filter ?? options,
-      series: caches[index][0] }];
+      series: caches[index][0], member: index }];
   });
   return { field: parts[0]?.sample ?? fields[0], axes, parts, unknown: fields.filter(each => !each.type) };
 }
@@ -80,6 +81,9 @@ export function selectionOf({ field: { stream, name }, filter: { nodes, labels, 
 export const fieldIn = ({ field, own, sample }: Part, { node, tags }: Source, joined: boolean) =>
   (joined ? { ...sample, label: field.label } : describe(field.stream, node, tags, own(node)));
 
+// Names a series within its subject, as `hide` does.
+export const lineId = ({ member }: Part, { node, tags }: Source) => [member, node, tagsText(tags)].join(":");
+
 // Names the first fields of some series.
 export function labelsOf(lines: { field: Field }[]) {
   const labels = [...new Set(lines.map(line => fieldLabel(line.field)))];
@@ -94,7 +98,7 @@ export function suggestedTitle(lines: Described[], field: Field, { nodes, labels
   const given = shown.length === 1 && givenName(shown[0]);
   const streams = [field.stream, ...field.reads ?? []];
   const names = given ? [given] : [
-    ...where.filter(([key]) => key !== "_db").map(([key, value]) => tagLabels(streams, key).get(value) || value),
+    ...where.filter(([key]) => key !== DATABASE).map(([key, value]) => tagLabels(streams, key).get(value) || value),
     ...isAlone() ? [] : nodes.map(nameOf), ...labels];
   return [...new Set([labelsOf(shown), ...names])].filter(Boolean).join(", ");
 }

@@ -5,7 +5,7 @@ import { addUp, barsDrawing } from "./bars";
 import { ChangeList, Listed } from "./changes";
 import { Chart } from "./chart";
 import {
-  AS_BARS, Part, Unjoinable, fieldIn, joins, labelsOf, planOf, selectionOf, showsStates, unitOf,
+  AS_BARS, Part, Unjoinable, fieldIn, joins, labelsOf, lineId, planOf, selectionOf, showsStates, unitOf,
   usualAggregate,
 } from "./chart_plan";
 import {
@@ -30,7 +30,7 @@ import { rangeText } from "./pages/date_picker";
 import { TimeWindow } from "./pages/time_window";
 import { COLOURS } from "./quantity";
 import { Range, Selection, Series, bucketFor, countSeries, idOf, loadChanges } from "./series";
-import { Condition, keyText, tagsText } from "./tags";
+import { Condition, keyText } from "./tags";
 import { Swatch, timelineDrawing } from "./timeline";
 
 export interface PanelOptions {
@@ -314,10 +314,8 @@ export class Panel {
       const { field, filter: { nodes, labels, where }, series } = part;
       const { stream, name } = field;
       const keys = [...new Set(series.sources.flatMap(source => Object.keys(source.tags)))];
-      // The place among the members outlasts the renaming of a stream.
-      const member = this.caches.findIndex(([points]) => points === series);
       return series.sources.map(({ node, tags }) => ({
-        stream, node, tags, id: [member, node, tagsText(tags)].join(":"),
+        stream, node, tags, id: lineId(part, { node, tags }),
         field: fieldIn(part, { node, tags }, joined),
         filter: { nodes: node ? [node] : nodes, labels: node ? [] : labels, where: [
           ...where.filter(([key]) => !keys.includes(key)),

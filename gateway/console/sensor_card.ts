@@ -5,10 +5,10 @@ import { ago, members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
 import { compass, stateName } from "./metadata";
 import { tint } from "./quantity";
-import { Trend, VALUES_SHOWN, subjectOf } from "./sensor_history";
+import { Bucket, Trend, VALUES_SHOWN, subjectOf } from "./sensor_history";
 import { Latest, Sensor, isDiagnostic, isState } from "./sensor_list";
-
-const WIDTH = 200, HEIGHT = 40;
+import { Range } from "./series";
+import { Course, sparkline } from "./sparkline";
 
 // Returns a value and its unit.
 function textOf({ field, value }: Latest): [string, string] {
@@ -29,44 +29,20 @@ const needle = ({ field, value }: Latest) => field.kind === "direction" &&
   svg("svg", { class: "compass", viewBox: "-12 -12 24 24", "aria-hidden": "true" },
     svg("circle", { r: 11 }), svg("path", { d: "M0-8l5 14-5-3-5 3z", transform: `rotate(${value})` }));
 
-// Draws a number as a line, a counter as bars of its increase, a direction as dots, and a state as
-// ticks at its changes.
-function sparkline(latest: Latest, { buckets, bucket, to, increases }: Trend) {
-  const from = buckets[0].time, end = Math.max(to, latest.time, from + 1);
-  const x = (time: number) => (WIDTH * (time - from) / (end - from)).toFixed(1);
-  const path = (kind: string, d: string) => svg("path", { class: kind, d });
-  const bar = (height: number, index: number) =>
-    (height > 0 ? `M${x(buckets[index].time)} ${HEIGHT}v-${(HEIGHT * height).toFixed(1)}` : "");
-  const bars = (heights: number[]) =>
-    [path("base", `M0 ${HEIGHT}H${WIDTH}`), path("bars", heights.map(bar).join(""))];
+// A counter gets bars of its increase, and a state gets ticks at its changes.
+function courseOf(latest: Latest, { buckets, bucket, to, increases = [] }: Trend): Course {
+  const range: Range = [buckets[0].time, Math.max(to, latest.time)];
   if (isState(latest)) {
-    return bars(buckets.map(({ values: [first, last] }, index) =>
-      (first !== last || (index > 0 && first !== buckets[index - 1].values[1]) ? 0.6 : 0)));
+    return { form: "spans", range, bucket, marks: buckets.filter(({ values: [first, last] }, index) =>
+      first !== last || (index > 0 && first !== buckets[index - 1].values[1])).map(({ time }) => [time, 0]) };
   }
-  const steps = new Map(increases?.map(each => [each.time, Number(each.values[0])]));
-  const highest = Math.max(...steps.values());
-  if (highest > 0) return bars(buckets.map(({ time }) => (steps.get(time) ?? 0) / highest));
-  const points = buckets.filter(each => each.values[0] !== null)
-    .map(each => [each.time, Number(each.values[0])]);
-  if (latest.value !== null) points.push([latest.time, Number(latest.value)]);
-  if (latest.field.kind === "direction") {
-    return [path("dots", points.map(([time, degrees]) =>
-      `M${x(time)} ${(HEIGHT * (1 - (degrees % 360 + 360) % 360 / 360)).toFixed(1)}h0`).join(""))];
-  }
-  const values = points.map(([, value]) => value);
-  const low = Math.min(...values), high = Math.max(...values);
-  const y = (value: number) =>
-    (high > low ? 2 + (HEIGHT - 10) * (high - value) / (high - low) : HEIGHT / 2).toFixed(1);
-  // The line breaks at pauses that are much longer than the usual one.
-  const pauses = points.map(([time], index) => (index ? time - points[index - 1][0] : 0));
-  const longest = 4 * Math.max(bucket, [...pauses].sort((a, b) => a - b)[pauses.length >> 1]);
-  const runs: number[][][] = [];
-  points.forEach((point, index) =>
-    (index && pauses[index] <= longest ? runs[runs.length - 1].push(point) : runs.push([point])));
-  const line = (run: number[][]) =>
-    `M${run.map(([time, value]) => `${x(time)} ${y(value)}`).join(" ")}h0`;
-  return [path("area", runs.map(run => `${line(run)}V${HEIGHT}H${x(run[0][0])}z`).join("")),
-    path("line", runs.map(line).join(""))];
+  const marksOf = (all: Bucket[]) => all.filter(each => each.values[0] !== null)
+    .map((each): [number, number] => [each.time, Number(each.values[0])]);
+  const steps = marksOf(increases).filter(([, value]) => value > 0);
+  if (steps.length) return { form: "bars", range, bucket, marks: steps };
+  const marks = marksOf(buckets);
+  if (latest.value !== null) marks.push([latest.time, Number(latest.value)]);
+  return { form: latest.field.kind === "direction" ? "dots" : "line", range, bucket, marks };
 }
 
 function spanText(span: number) {
@@ -129,9 +105,7 @@ export class SensorCard {
 
     const drawn = trend?.subject === subjectOf(sensor) && trend.buckets.length > 1;
     const more = others.length - shown.length;
-    update(this.trend, drawn && svg("svg",
-      { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
-      ...sparkline(sensor.values[0], trend)));
+    update(this.trend, drawn && sparkline(courseOf(sensor.values[0], trend)));
 
     const offline = members.get(sensor.node)?.condition === "offline";
     update(this.state,

@@ -18,10 +18,51 @@ const NOTHING = { label: null, unit: null, kind: null, states: null, position: n
 
 const rowsOf = ({ stream, device, tags }: Scope) => entriesOfStream(stream)
   .filter(entry => entry.device === device && tagsId(entry.tags) === tagsId(tags));
+function membersOf(scope: Scope, field: string, names: string[]) {
+  const row = rowsOf(scope).find(entry => entry.field === field);
+  return Object.fromEntries(names.map(name => [name, row?.[name as keyof Entry] ?? null]));
+}
 const save = (scope: Scope, field: string, members: object) =>
   send("POST", "v1/metadata", { ...scope, field, ...members });
-// The next dialog must see the change, even if its event has not arrived yet.
-const finish = () => loadMetadata(true).then(() => notify("Saved."));
+
+// The list of rows also has the name that a source gives its sensor. Such a name must not become a
+// fixed one, so a sensor's name is stored only if it does not return by itself.
+async function restore(scope: Scope, field: string, members: { label?: unknown }) {
+  if (!field && members.label) {
+    await save(scope, field, { ...members, label: null });
+    await loadMetadata(true);
+    if (membersOf(scope, field, ["label"]).label === members.label) return;
+  }
+  await save(scope, field, members);
+  await loadMetadata(true);
+}
+
+// The changes that one dialog makes, which its notice can undo.
+class Edit {
+  private readonly steps: { scope: Scope; field: string; before: object; after: object }[] = [];
+
+  async save(scope: Scope, field: string, after: object) {
+    const before = membersOf(scope, field, Object.keys(after));
+    await save(scope, field, after);
+    this.steps.push({ scope, field, before, after });
+  }
+
+  // The next dialog must see the change, even if its event has not arrived yet.
+  async finish(text: string, changed?: () => unknown) {
+    await loadMetadata(true);
+    changed?.();
+    const present = () => JSON.stringify(this.steps.map(({ scope, field, after }) =>
+      membersOf(scope, field, Object.keys(after))));
+    const saved = present();
+    if (!this.steps.length) return;
+    notify(text, async () => {
+      await loadMetadata(true);
+      if (present() !== saved) throw new Error("Somebody has changed it again meanwhile.");
+      for (const step of [...this.steps].reverse()) await restore(step.scope, step.field, step.before);
+      changed?.();
+    });
+  }
+}
 
 const statesText = (states?: States | null) =>
   Object.entries(states ?? {}).map(pair => pair.join(" = ")).join("\n");
@@ -67,7 +108,7 @@ function fieldForm(field: Field, sensor?: Scope) {
     labelled("Kind", kind), labelled("Applies to", scopes), names,
     h("label", { class: "row" }, first, "Show first on the card"));
 
-  async function submit() {
+  async function submit(edit: Edit) {
     if (!changed) return;
     const scope = scopes.value === "sensor" ? sensor! : whole;
     const widens = scope === whole && origin !== whole;
@@ -77,13 +118,13 @@ function fieldForm(field: Field, sensor?: Scope) {
       // The choice for one sensor goes before that for its stream.
       position: first.checked ? Number(scope === whole) : null,
     });
-    await save(scope, field.name,
+    await edit.save(scope, field.name,
       Object.fromEntries(members.filter(([, value]) => !widens || value !== null)));
-    if (widens && rowOf(origin)) await save(origin, field.name, NOTHING);
+    if (widens && rowOf(origin)) await edit.save(origin, field.name, NOTHING);
     if (!first.checked || (row.position !== null && scope === origin)) return;
     for (const each of new Set([scope, sensor ?? scope])) {
       for (const { field: name, position } of rowsOf(each)) {
-        if (position !== null && name !== field.name) await save(each, name, { position: null });
+        if (position !== null && name !== field.name) await edit.save(each, name, { position: null });
       }
     }
   }
@@ -92,9 +133,9 @@ function fieldForm(field: Field, sensor?: Scope) {
 
 // Edits a field for one sensor, or for all of its stream. Call loadMetadata() before.
 export function editField(field: Field, sensor?: Scope) {
-  const { element, submit } = fieldForm(field, sensor);
+  const { element, submit } = fieldForm(field, sensor), edit = new Edit();
   ask({ title: `Edit ${fieldLabel(field)}`, action: "Save", subject: [field, sensor],
-    body: element, submit: () => submit().then(finish) });
+    body: element, submit: () => submit(edit).then(() => edit.finish("The field is saved.")) });
 }
 
 // Asks for the name and the room of a sensor, and calls `changed` when they are saved.
@@ -109,11 +150,11 @@ export function editSensor(sensor: Sensor, changed: () => unknown) {
     body: [labelled("Name", name), labelled("Room", room, "Cards, alerts and messages use both."),
       h("datalist", { id: "known-rooms" }, knownRooms().map(value => h("option", { value })))],
     async submit() {
-      await save(keyOf(sensor), "", {
-        ...name.value.trim() !== given && { label: name.value.trim() || null },
-        ...room.value.trim() !== place && { room: room.value.trim() || null } });
-      await finish();
-      changed();
+      const edit = new Edit(), label = name.value.trim();
+      const members = { ...label !== given && { label: label || null },
+        ...room.value.trim() !== place && { room: room.value.trim() || null } };
+      if (Object.keys(members).length) await edit.save(keyOf(sensor), "", members);
+      await edit.finish(label && label !== given ? `${titleOf(sensor)} is now ${label}.` : "The sensor is saved.", changed);
     },
   });
 }

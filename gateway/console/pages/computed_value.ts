@@ -82,6 +82,13 @@ async function replace(name: string, former: Start | null, { formula, sql: query
   }
 }
 
+// Undoes an edit that has turned `former` into `saved`.
+const restore = (name: string, saved: Saved, former: Saved) => ifUnchanged(name, saved, async present => {
+  await replace(name, present, former, former.sql ? "" : undefined);
+  const values = valuesOf(await freshView(name));
+  if (values.length === 1) await describeAs(values[0], { label: former.title, unit: former.unit || null });
+});
+
 const valueIn = (form: FormulaForm): Start =>
   (form.kind === "sql" ? { sql: form.text() } : { formula: form.text() });
 
@@ -211,7 +218,9 @@ async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
     const timezone = value.sql ? zoneFor(value.sql, edited) : zone;
     if (value.sql) await recentOfQuery(value.sql, timezone);
     const chosen = name || await freeName(label);
+    let former: Saved | null = null;
     async function write(present: Saved | null) {
+      former = present;
       await replace(chosen, present, value, timezone);
       const view = await freshView(chosen), values = valuesOf(view);
       [name, seen] = [chosen, savedOf(view)];
@@ -222,8 +231,9 @@ async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
       }
     }
     await (seen ? ifUnchanged(name, seen, write) : write(null));
-    const [first] = valuesOf(await freshView(name));
-    notify(prose(`${label} is saved. In SQL, it is \`${name}\`.`));
+    const view = await freshView(name), [first] = valuesOf(view), replaced = former;
+    notify(prose(`${label} is saved. In SQL, it is \`${name}\`.`),
+      replaced ? () => restore(name, savedOf(view)!, replaced) : undefined);
     if (first) onSaved?.(first);
   }
 

@@ -1,79 +1,21 @@
 // Dashboards: named pages of pinned charts, values and results of queries.
-import { session, sql } from "../api";
+import { session } from "../api";
 import { mayBeCorrected } from "../chart_query";
 import { allLabels, changesLabels, loadGroups } from "../device_groups";
-import { ask, field, notify } from "../dialog";
 import { button, fill, h, muted, placeholder, toggle, update } from "../dom";
 import { now } from "../fleet";
-import { DAY, SECOND, count, moment } from "../format";
+import { DAY, SECOND, moment } from "../format";
 import { usesRange } from "../formula";
 import { Page } from "../page";
+import { editDashboard, editPanel, move, remove } from "./dashboard_edits";
+import { Size, arrange, arrangeOnWall } from "./dashboard_layout";
 import { panelOf } from "./dashboard_panels";
-import { Pinned, addressOf, allPinned, dashboardChoice, endOf, store, viewChoice } from "./pin";
+import { Pinned, addressOf, allPinned, namesOf } from "./pin";
 import { TimeWindow } from "./time_window";
 import "./dashboards.css";
 
 const PANELS_SHOWN = 48;
-const namesOf = (all: Pinned[]) => [...new Set(all.map(each => each.dashboard))];
-
-async function remove(panels: Pinned[], what: string) {
-  await sql("DELETE FROM fleet_dashboards WHERE id IN (SELECT value FROM json_each(?))",
-    JSON.stringify(panels.map(each => each.id)));
-  notify(`${what} is removed for everybody.`, () => store(panels));
-}
-
-// Moves a panel by one place. Numbering all panels anew also separates those of equal position.
-function move(panels: Pinned[], id: string, step: number) {
-  const ids = panels.map(each => each.id), from = ids.indexOf(id);
-  ids.splice(Math.max(0, from + step), 0, ...ids.splice(from, 1));
-  return sql(`UPDATE fleet_dashboards
-    SET position = (SELECT key FROM json_each(?1) WHERE value = fleet_dashboards.id)
-    WHERE id IN (SELECT value FROM json_each(?1))`, JSON.stringify(ids));
-}
-
-function editPanel(panel: Pinned, all: Pinned[]) {
-  const title = h("input", { value: panel.title, maxlength: 200 }), view = viewChoice(panel);
-  const name = dashboardChoice(namesOf(all), panel.dashboard);
-  const wide = h("input", { type: "checkbox", checked: panel.wide > 0 });
-  ask({
-    title: "Edit the panel", action: "Save", subject: panel.id,
-    body: [field("Title", title), view.elements, name.element,
-      h("label", { class: "row" }, wide, "Twice as wide")],
-    submit: async () => {
-      const dashboard = name.input.value.trim(), { kind, query } = view.chosen();
-      const { changed } = await sql(`UPDATE fleet_dashboards
-        SET (title, kind, query, wide, dashboard, position) = (?, ?, ?, ?, ?, ?) WHERE id = ?`,
-      title.value, kind, query, Number(wide.checked), dashboard,
-      dashboard === panel.dashboard ? panel.position : endOf(all, dashboard), panel.id);
-      if (!changed && !(await allPinned()).some(each => each.id === panel.id)) {
-        throw new Error("Somebody has removed this panel meanwhile.");
-      }
-    },
-  });
-}
-
-function editDashboard(name: string, all: Pinned[]) {
-  const input = h("input", { value: name, required: true, pattern: ".*\\S.*", maxlength: 80 });
-  const panels = all.filter(each => each.dashboard === name);
-  const discard = (): unknown => ask({
-    title: `Delete ${name}?`, action: "Delete the dashboard", danger: true,
-    body: h("p", {}, `This removes ${count(panels.length, "panel")} for everybody. The readings stay.`),
-    submit: async () => {
-      await remove(panels, name);
-      location.hash = "#/dashboards";
-      editor.close();
-    },
-  });
-  const editor = ask({
-    title: "Rename the dashboard", action: "Save",
-    body: field("Name", input, "The name of another dashboard joins the two."),
-    aside: button("Delete", discard, { class: "danger" }),
-    submit: async () => {
-      await sql("UPDATE fleet_dashboards SET dashboard = ? WHERE dashboard = ?", input.value.trim(), name);
-      location.hash = addressOf(input.value.trim());
-    },
-  });
-}
+const COLUMN_WIDTH_MIN = 225;  // in pixels, with the gap; phones get two narrower columns
 
 // Returns whether a label can select the devices of a panel. A query decides for itself, and so
 // does a panel that names devices or labels.
@@ -83,15 +25,19 @@ const followsLabel = ({ kind, query }: Pinned) =>
 const forLabel = (panel: Pinned, label: string) => (label && followsLabel(panel)
   ? { ...panel, query: `${panel.query}&${new URLSearchParams({ label })}` } : panel);
 
-// Returns the number of columns with which `amount` panels come closest to a shape of 3 to 2.
-const columnsFor = (amount: number) => Math.min(amount,
-  Math.max(1, Math.round(Math.sqrt(amount * innerWidth / innerHeight * 2 / 3))));
+// A panel on the page. It tells its `suggested` title and its `series` once it has loaded.
+interface Cell { element: HTMLElement; tools: HTMLElement; life: Page; suggested: string; series: number }
+
+function sizeOf({ kind, wide }: Pinned, { series }: Cell): Size {
+  const isTile = kind === "value";
+  return { width: (isTile && series < 2 ? 1 : 2) * (wide ? 2 : 1), tall: !isTile || series > 3 };
+}
 
 export function dashboards(page: Page) {
   const title = h("h1"), tabs = h("nav", { class: "row tabs", "aria-label": "Dashboards" });
   const actions = h("div", { class: "row" }), times = h("div", { class: "row dashboard-times" });
   const grid = h("div", { class: "dashboard" }), rest = h("section");
-  const cells = new Map<string, { element: HTMLElement; tools: HTMLElement; life: Page }>();
+  const cells = new Map<string, Cell>();
   let name = page.params.get("name") ?? "", all: Pinned[] = [];
   let label = page.params.get("label") ?? "";
   const labels: HTMLSelectElement = h("select", { "aria-label": "Label", hidden: true, onchange() {
@@ -132,15 +78,35 @@ export function dashboards(page: Page) {
     actions.querySelector<HTMLElement>("button:last-child")?.focus();
   }
 
-  function toolsOf({ id, title: caption }: Pinned, index: number, amount: number) {
-    const label = caption || "the panel", present = () => all.find(each => each.id === id)!;
+  function toolsOf({ id, title: caption }: Pinned, { suggested }: Cell) {
+    const named = caption || suggested, label = named || "the panel";
+    const present = () => all.find(each => each.id === id)!;
+    const neighbour = (step: number): Pinned | undefined => panels()[panels().indexOf(present()) + step];
     const mover = (sign: string, word: string, step: number) =>
-      button(sign, change(() => move(panels(), id, step)), { "aria-label": `Move ${label} ${word}`,
-        "aria-disabled": !(index + step >= 0 && index + step < amount) && "true" });
+      button(sign, change(async () => neighbour(step) && move(present(), neighbour(step)!, step)),
+        { "aria-label": `Move ${label} ${word}`, "aria-disabled": !neighbour(step) && "true" });
     return [mover("←", "earlier", -1), mover("→", "later", 1),
-      button("Edit", () => editPanel(present(), all), { "aria-label": `Edit ${label}` }),
-      button("Remove", change(() => remove([present()], caption || "The panel")),
+      button("Edit", () => editPanel(present(), all, suggested), { "aria-label": `Edit ${label}` }),
+      button("Remove", change(() => remove([present()], named || "The panel")),
         { class: "danger", "aria-label": `Remove ${label}` })];
+  }
+
+  function cellOf(panel: Pinned) {
+    const life = new Page("", page.params), tools = h("div", { class: "row dashboard-tools" });
+    const cell: Cell = { life, tools, suggested: "", series: 0,
+      element: h("div", {}, tools, panelOf(life, panel, window, (suggested, series) => {
+        if (suggested === cell.suggested && series === cell.series) return;
+        Object.assign(cell, { suggested, series });
+        show();
+      })) };
+    return cell;
+  }
+
+  function place(shown: Cell[], sizes: Size[]) {
+    const columns = Math.min(5, Math.max(2, Math.floor(grid.clientWidth / COLUMN_WIDTH_MIN)));
+    const places = wall ? arrangeOnWall(sizes, innerWidth / innerHeight) : arrange(sizes, columns);
+    places.forEach(({ row, rows, left, width }, index) => Object.assign(shown[index].element.style,
+      { gridRow: `${row + 1} / span ${rows}`, marginLeft: `${100 * left}%`, width: `${100 * width}%` }));
   }
 
   // Keeps the panels that have not changed, so that they need not load again.
@@ -154,20 +120,17 @@ export function dashboards(page: Page) {
       cells.delete(key);
     }
     shown.forEach((panel, index) => {
-      if (!cells.has(keys[index])) {
-        const life = new Page("", page.params), tools = h("div", { class: "row dashboard-tools" });
-        cells.set(keys[index], { life, tools, element: h("div", {}, tools, panelOf(life, panel, window)) });
-      }
-      const { element, tools } = cells.get(keys[index])!;
-      element.dataset.columns = String((panel.kind === "value" ? 1 : 2) * (panel.wide ? 2 : 1));
+      if (!cells.has(keys[index])) cells.set(keys[index], cellOf(panel));
+      const cell = cells.get(keys[index])!, { element, tools } = cell;
       if (grid.children[index] !== element) grid.insertBefore(element, grid.children[index] ?? null);
       if (element.contains(focused)) focused.focus();  // moving an element takes its focus
       update(tools,
         label && !followsLabel(all.find(each => each.id === panel.id)!) &&
           muted(`This panel does not follow the label ${label}.`),
-        editing && toolsOf(panel, index, shown.length));
+        editing && toolsOf(panel, cell));
     });
-    grid.style.setProperty("--columns", String(columnsFor(shown.length)));
+    const ordered = keys.map(key => cells.get(key)!);
+    place(ordered, shown.map((panel, index) => sizeOf(panel, ordered[index])));
   }
 
   function show() {
@@ -203,8 +166,15 @@ export function dashboards(page: Page) {
   }
 
   const load = page.task(async () => {
+    const former = panels().map(each => each.id);
     [all] = await Promise.all([allPinned(), loadGroups()]);
     if (page.signal.aborted) return;
+    // If somebody renames the dashboard, a wall screen must not go blank.
+    const moved = !panels().length && all.find(each => former.includes(each.id));
+    if (moved) {
+      name = moved.dashboard;
+      remember();
+    }
     const last = localStorage.getItem("dashboard") ?? "";
     name ||= namesOf(all).includes(last) ? last : all[0]?.dashboard ?? "";
     if (panels().length) localStorage.setItem("dashboard", name);

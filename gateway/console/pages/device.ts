@@ -112,7 +112,10 @@ function rename(node: string) {
     async submit() {
       if (name.value === former) return;
       await confirmingPost("v1/names")({ node, name: name.value });
-      notify(`${former} is now ${name.value}.`);
+      notify(`${former} is now ${name.value}.`, async () => {
+        if (![former, name.value].includes(nameOf(node))) throw new Error("Somebody has renamed it again meanwhile.");
+        await confirmingPost("v1/names")({ node, name: former });
+      });
     },
   });
   name.select();

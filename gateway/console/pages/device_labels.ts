@@ -8,6 +8,15 @@ export const labelLinks = (labels: string[]) => labels.map(label => [" ",
   h("a", { class: "device-label", href: `#/devices?${new URLSearchParams({ q: `label:${label}` })}` },
     label)]);
 
+// Undoes a change of `labels` for those of the devices that it has changed.
+async function revert(before: Device[], labels: Record<string, boolean>) {
+  const post = confirmingPost("v1/labels");
+  for (const [label, added] of Object.entries(labels)) {
+    const ids = before.filter(device => labelsOf(device).includes(label) !== added).map(device => device.node);
+    if (ids.length) await writeInBatches(ids, new Set(), nodes => post({ nodes, labels: { [label]: !added } }));
+  }
+}
+
 // Opens the form that adds labels to the devices `ids`, and removes some.
 export async function changeLabels(ids: string[]) {
   const known = await loadDevices(), devices = ids.flatMap(id => known.get(id) ?? []);
@@ -32,7 +41,7 @@ export async function changeLabels(ids: string[]) {
         const answer = await post({ nodes, labels });
         warnings.push(...answer.warnings ?? []);
       });
-      if (!warnings.length) notify("The labels are saved.");
+      if (!warnings.length) notify("The labels are saved.", () => revert(devices, labels));
       else inform("Some devices refuse their settings",
         h("p", {}, ["The labels are saved.", ...warnings].join(" But ")));
     },

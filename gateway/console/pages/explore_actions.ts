@@ -1,11 +1,11 @@
 // The buttons in the caption of a chart of Explore.
 import { session } from "../api";
+import { suggestedTitle } from "../chart_plan";
 import { arrangementParams } from "../chart_query";
-import { axisOf, givenName } from "../chart_sources";
+import { axisOf } from "../chart_sources";
 import { databasesOf, isIdle } from "../databases";
 import { button, h, icon } from "../dom";
 import { sensorPage } from "../firing";
-import { isAlone, nameOf } from "../fleet";
 import { Page } from "../page";
 import { Panel, PanelOptions } from "../panel";
 import { editField } from "../sensor_editor";
@@ -37,11 +37,7 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
       label: labels.length === 1 ? labels[0] : undefined });
   });
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
-    const { lines, shown, options: { where, nodes, labels } } = panel;
-    const label = lines.length === 1 && givenName(lines[0]);
-    const names = label ? [label]
-      : [...where.filter(([key]) => key !== "_db").map(([, value]) => value),
-        ...(isAlone() ? [] : nodes.map(nameOf)), ...labels];
+    const { lines, shown, field, options } = panel;
     const query = new URLSearchParams([...params, ...arrangementParams(panel.subject)]);
     // A guessed counter must stay one, also in a range of time that does not show it.
     if (shown?.aggregate === "increase" && !panel.field!.kind) query.set("aggregate", "increase");
@@ -50,7 +46,7 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     if (shown?.period) {
       for (const [name, value] of [["period", shown.period], ...window.params]) query.set(name, value);
     }
-    const title = [panel.title, ...names].filter(Boolean).join(", ");
+    const title = field ? suggestedTitle(lines, field, options) : "";
     pin({ kind: "chart", title, query: `${query}` }, window);
   });
   const open = action("Open the sensor", "M14 4h6v6M20 4l-9 9M18 14v6H4V6h6", () => {

@@ -6,6 +6,7 @@ import { h } from "../dom";
 import { PRESETS, TimeWindow } from "./time_window";
 
 // The `query` of a chart or a value has the parameters of Explore. That of the other kinds is SQL.
+// Without a `title`, these two take it from the present names of what they show.
 export type Kind = "chart" | "value" | "sql" | "sql-chart";
 export interface Pinned {
   id: string; dashboard: string; position: number; kind: Kind; title: string; query: string;
@@ -24,6 +25,7 @@ export async function store(panels: Pinned[]) {
     FROM json_each(?1)`, JSON.stringify(panels), Date.now() * 1000);
 }
 
+export const namesOf = (all: Pinned[]) => [...new Set(all.map(each => each.dashboard))];
 export const addressOf = (name: string) => `#/dashboards?${new URLSearchParams({ name })}`;
 
 // Returns the range of time that a chart keeps, or undefined if it follows the dashboard.
@@ -43,7 +45,11 @@ export function viewChoice({ kind, query }: Pick<Pinned, "kind" | "query">, offe
     ...[...PERIODS].map(([value, name]): [string, string] => [value, `By ${name}`])],
   params.get("period") ?? "");
   const times = [field("Range of time", range), field("Period", period)];
-  const adapt = () => times.forEach(each => (each.hidden = form.value !== "chart"));
+  const adapt = () => {
+    times[0].hidden = form.value !== "chart";
+    times[1].hidden = isSql;
+    period.options[0].text = form.value === "chart" ? "Fits the range" : "Automatic";
+  };
   form.onchange = adapt;
   adapt();
   const chosen = () => ({ kind: form.value as Kind, query: isSql ? query : `${new URLSearchParams([
@@ -60,26 +66,32 @@ export function dashboardChoice(names: string[], value: string) {
   return { input, element };
 }
 
+// Returns a field for a panel's title. The `suggested` one applies while the field is empty.
+export function titleChoice(value: string, suggested = "") {
+  const input = h("input", { value, placeholder: suggested, maxlength: 200 });
+  return { input, element: field("Title", input, suggested && "Leave it empty, and it follows when you rename something.") };
+}
+
 export const endOf = (all: Pinned[], dashboard: string) =>
   1 + Math.max(0, ...all.filter(each => each.dashboard === dashboard).map(each => each.position));
 
-// Asks for a dashboard, and adds a panel at its end.
+// Asks for a dashboard, and adds a panel at its end. The `title` is a suggestion, and is not stored.
 export async function pin({ kind, title, query }: Pick<Pinned, "kind" | "title" | "query">,
   window?: TimeWindow) {
   // If this request fails, so does the one that stores the panel, which shows the error.
-  const names = [...new Set((await allPinned().catch(() => [])).map(each => each.dashboard))];
+  const names = namesOf(await allPinned().catch(() => []));
   const last = localStorage.getItem("dashboard") ?? "";
   const name = dashboardChoice(names, names.includes(last) ? last : names[0] ?? "Home");
-  const caption = h("input", { value: title, maxlength: 200 });
+  const caption = titleChoice("", title);
   const view = viewChoice({ kind, query }, window);
   ask({
     title: "Pin to a dashboard", action: "Pin", subject: query,
-    body: [name.element, field("Title", caption), view.elements],
+    body: [name.element, caption.element, view.elements],
     submit: async () => {
       const dashboard = name.input.value.trim();
       const id = [...crypto.getRandomValues(new Uint32Array(2))].map(each => each.toString(16)).join("");
       await store([{ id, dashboard, position: endOf(await allPinned(), dashboard),
-        ...view.chosen(), title: caption.value, wide: 0 }]);
+        ...view.chosen(), title: caption.input.value.trim(), wide: 0 }]);
       localStorage.setItem("dashboard", dashboard);
       notify(["Pinned to ", h("a", { href: addressOf(dashboard) }, dashboard), "."]);
     },
