@@ -92,9 +92,9 @@ export async function request<Answer>(
     const response = await fetch(path, { method, body, headers: requestHeaders(), signal })
       .catch(noAnswer("Dunlin does not answer."));
     const json = response.headers.get("Content-Type")?.includes("json");
-    const answer = json
-      ? parse(await read(response).catch(noAnswer("The answer broke off."))) : {};
-    if (response.ok) return json || path !== "v1/export" ? answer : await response.text() as Answer;
+    const text = () => read(response).catch(noAnswer("The answer broke off."));
+    const answer = json ? parse(await text()) : {};
+    if (response.ok) return json || path !== "v1/export" ? answer : await text() as Answer;
     // A proxy has got a password since the sign-in, and our token takes the place of that password.
     if (response.status === 401 && !json && hasToken()) {
       setToken();
@@ -124,7 +124,7 @@ export function anySql<Row = Value[]>(text: string, params: Value[] = [], option
   const { limit = 10_000, signal, readOnly, saved, range = [], zone } = options;
   const [from, to] = range.map(time => Math.round(time) * 1000);
   const path = `v1/sql?limit=${limit}${readOnly ? "&write=false" : ""}${saved ? "&saved=true" : ""}`;
-  return request<Rows<Row> & { changed?: number; entry?: number; completeness?: Warned & { note: string } }>(
+  return request<Rows<Row> & { changed?: number; entry?: number; completeness?: Warned }>(
     "POST", path, JSON.stringify({ sql: text, params, from, to, timezone: zone }), signal);
 }
 

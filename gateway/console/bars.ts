@@ -68,6 +68,7 @@ function extentsOf(layers: Layer[], stacked: boolean) {
 export function barsDrawing(lines: Bars[], [first, last]: Range, unit: string,
   around: (time: number) => Range, { stacked, hidden }: Layout): Drawing {
   const several = lines.length > 1, layers = layersOf(lines, several ? hidden : []);
+  const hasTotal = stacked && several;
   const shown = layers.filter(each => !each.hidden), extents = extentsOf(shown, stacked);
   const low = extents.flat().reduce((least, { to }) => Math.min(least, to), 0);
   const high = extents.flat().reduce((most, { to }) => Math.max(most, to), 0);
@@ -77,12 +78,12 @@ export function barsDrawing(lines: Bars[], [first, last]: Range, unit: string,
     const values = layers.map(layer =>
       (start === undefined ? sumOf([...layer.values.values()]) : layer.values.get(start) ?? NaN));
     const parts = values.filter((value, index) => !layers[index].hidden && !isNaN(value));
-    const texts = measuredAll([...values, ...stacked && several ? [sumOf(parts)] : []], unit)
-      .map(text => (start === undefined && text !== "–" ? `${text} in all` : text));
+    const texts = measuredAll([...values, ...hasTotal ? [sumOf(parts)] : []], unit)
+      .map(text => (start === undefined && !hasTotal ? `${text} in all` : text));
     const lacks = parts.length > 0 && parts.length < shown.length;
     return [
       ...layers.map(({ name, href, swatch, id, hidden: off }, index) =>
-        ({ name, href, swatch, value: texts[index], ...several && { id, hidden: off } })),
+        ({ name, href, swatch: `${swatch} square`, value: texts[index], ...several && { id, hidden: off } })),
       ...texts.slice(layers.length).map(text => ({ name: "Total", swatch: "total",
         value: lacks ? `${text} (${parts.length} of ${shown.length})` : text }))];
   }

@@ -31,7 +31,8 @@ async function furnish(gateway) {
   await gateway.sql('CREATE VIEW load AS SELECT time, watts, watts + 0.1 + 0.2 AS more FROM pump');
 }
 
-const inAll = (...pairs) => pairs.map(([name, value]) => `${name} ${value} kWh in all`);
+const kWh = (...pairs) => pairs.map(([name, value]) => `${name} ${value} kWh`);
+const inAll = (...pairs) => kWh(...pairs).map((text) => `${text} in all`);
 const isPressed = (page, name) => page.getByRole('button', { name, pressed: true }).waitFor();
 
 async function pointAt(page, share) {
@@ -42,7 +43,7 @@ async function pointAt(page, share) {
 async function stacks(page, explore) {
   await explore(`stream=use&${DAYS}`);
   const parts = [['heating', 21.1], ['kitchen', 2.1], ['solar', -7]];
-  await shows(page, '.legend li', inAll(...parts, ['Total', 16.2]));
+  await shows(page, '.legend li', kWh(...parts, ['Total', 16.2]));
   // The axis has room for the highest stack, and for what hangs below it.
   await shows(page, '.dygraph-axis-label-y', /^-4\n(.*\n)*8$/);
   await pointAt(page, 0.2);
@@ -52,7 +53,7 @@ async function stacks(page, explore) {
   await isAccessible(page);
 
   await page.getByRole('switch', { name: 'solar' }).click();
-  await shows(page, '.legend li:not(.off)', inAll(...parts.slice(0, 2), ['Total', 23.2]));
+  await shows(page, '.legend li:not(.off)', kWh(...parts.slice(0, 2), ['Total', 23.2]));
   await click(page, 'Side by side');
   await shows(page, '.legend li', inAll(...parts));
   await page.goBack();
@@ -67,14 +68,14 @@ async function stacks(page, explore) {
 
   await explore(`stream=plugs&${DAYS}`);
   await shows(page, '.legend li',
-    inAll(...times(11, (n) => [`p${n + 5}`, 3 * (n + 5)]), ['4 others', 30], ['Total', 360]));
+    kWh(...times(11, (n) => [`p${n + 5}`, 3 * (n + 5)]), ['4 others', 30], ['Total', 360]));
   // A main meter contains the others, and rain in two places is not twice the rain.
   await explore(`stream=flat&${DAYS}`);
   await shows(page, '.legend li', inAll(['main', 27], ['oven', 6]));
   await explore(`stream=rain&${DAYS}`);
   await shows(page, '.legend li', ['roof 6 mm in all', 'yard 6 mm in all']);
   await click(page, 'Stacked');
-  await shows(page, '.legend li:last-child', ['Total 12 mm in all']);
+  await shows(page, '.legend li:last-child', ['Total 12 mm']);
 }
 
 async function downloadsDigits(page, explore) {

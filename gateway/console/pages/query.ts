@@ -3,8 +3,9 @@ import { Refusal, Rows, quoted, send, session, sql, streams, tables } from "../a
 import { ask } from "../dialog";
 import { button, fill, h, muted, table, toggle, update } from "../dom";
 import { downloadCsv } from "../download";
-import { DAY, SECOND, count, number, withLocalTimes } from "../format";
+import { DAY, SECOND, count, number } from "../format";
 import { localZone, usesRange } from "../formula";
+import { IN_SQL, noteOf } from "../notes";
 import { Page } from "../page";
 import { Range } from "../series";
 import { views } from "../views";
@@ -151,9 +152,10 @@ export function query(page: Page) {
     if (!answer || signal.aborted) return;
     shown = text;
     const took = `${number(Math.round(performance.now() - began))} ms`;
+    const note = noteOf(answer.completeness, IN_SQL);
     update(outcome, `${count(answer.rows.length, "row")} in ${took}`,
       answer.truncated && ". Further rows are left out; narrow the query",
-      answer.completeness?.note && `. ${withLocalTimes(answer.completeness.note)}`);
+      note && `. ${note}`);
     result.show(text, answer, range);
   }
 

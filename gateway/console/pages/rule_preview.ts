@@ -4,6 +4,7 @@ import { Refusal, Rows, records, request } from "../api";
 import { Child, fill, h, muted, svg } from "../dom";
 import { nameOf, now } from "../fleet";
 import { DAY, SECOND, count, duration, moment } from "../format";
+import { Warned, noteOf } from "../notes";
 
 interface Episode {
   time: number; state: string; summary: string; seconds: number | null; node: string; tags: string;
@@ -104,12 +105,12 @@ export class RulePreview {
     if (nodes?.length === 1) query.set("device", nameOf(nodes[0]));
     let result: Child;
     try {
-      const answer = await request<Rows & { now?: boolean; completeness?: { note: string } }>(
+      const answer = await request<Rows & { now?: boolean; completeness?: Warned }>(
         "GET", `v1/episodes?${query}`, undefined, signal);
       const wanted = nodes && new Set(nodes);
       const rows = records<Episode>(answer).filter(each => wanted?.has(each.node) ?? true);
       const show = answer.now ? rowsNow : summary;
-      result = show(rows, answer.truncated, this.listed, answer.completeness?.note);
+      result = show(rows, answer.truncated, this.listed, noteOf(answer.completeness));
     } catch (error) {
       const { status, message } = error as Refusal;
       result = h("p", { role: "status", class: status === 400 ? "error" : "rule-warning" },
