@@ -58,7 +58,7 @@ scenario('SQL has the local days of charts, and so have its views, panels and do
 
   // What stays in UTC says so, with its local form.
   await run(page, 'SELECT date(time), sum(mm) FROM gauge GROUP BY 1');
-  await shows(page, 'main [role=status]', /in UTC\. For your own, write date\(time, 'Europe\/Berlin'\)\.$/);
+  await shows(page, 'main [role=status]', /in UTC\. For local ones, write date\(time, 'Europe\/Berlin'\)\.$/);
   await run(page, "SELECT date(time, 'Europe/Berlin'), sum(mm) FROM gauge GROUP BY 1");
   await shows(page, 'main [role=status]', /^3 rows in [\d,]+ ms$/);
 
@@ -91,6 +91,12 @@ scenario('SQL and Tables show plain errors and numbers', async (fleet, browser) 
   await refuses(page, 'CREATE VIEW stock AS SELECT 1', "A table or a view has the name 'stock' already.");
   await refuses(page, 'CREATE TABLE order(id INTEGER PRIMARY KEY)', 'The SQL has a mistake at "order", after ' +
     '"CREATE TABLE"; SQL reserves this word, so as a name it needs double quotes.');
+
+  await gateway.sql('CREATE VIEW "order" AS SELECT item FROM stock');
+  await page.getByLabel('SQL statement').fill('SELECT * FROM ');
+  await click(page, 'order');
+  await click(page, 'Run');
+  await shows(page, 'main td', ['flour']);
 
   await page.goto(`${gateway.url}#/tables?table=stock`);
   await shows(page, '[data-label=kg]', ['8.2']);

@@ -275,6 +275,7 @@ const std::vector<std::pair<std::string, std::string>> kReadsOtherTexts = {
     {"card/card.cc", "redefine"},
     {"image/packages.cc", " link to "},  // tar
     {"plain_errors.cc", "message."},     // SQLite
+    {"plain_errors.cc", "said.find"},
     {"constraint_errors.cc", "said.find"},
     {"tables/write.cc", "no such table"},
     {"file_version.cc", "SQLite format 3"},

@@ -65,7 +65,7 @@ class TimeRewrite {
           local += " in the view " + sql_.words[view + 1].text;
       }
       read_set_->warn(Warning::Code::approximate,
-                      "This query has days or times in UTC. For your own, write", local);
+                      "This query has days or times in UTC. For local ones, write", local);
     }
   }
 

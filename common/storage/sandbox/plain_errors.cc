@@ -71,10 +71,9 @@ bool precedes_name(const Word& word) {
 
 // `before` is the SQL up to the token at which SQLite has stopped. The mistake is often just before
 // that token, as in `SELECT t FORM air`.
-Error mistake_at(std::string_view token, std::string_view before) {
+Error mistake_at(const std::string& token, std::string_view before) {
   constexpr std::size_t kWordsShown = 3, kBytesShownMax = 60;
-  Error error{Errc::invalid_argument, "the SQL has a mistake at \"" + std::string(token) + '"',
-              kSyntaxError};
+  Error error{Errc::invalid_argument, "the SQL has a mistake at \"" + token + '"', kSyntaxError};
   const std::vector<Word> words = words_of(before);
   if (words.empty()) return error;
   std::size_t first = words.size() - std::min(words.size(), kWordsShown);
@@ -108,9 +107,14 @@ Error in_plain_words(sqlite3* db, Error error, std::string_view sql) {
   const std::string_view said = sqlite3_errmsg(db);
   if (const auto name = named_in(said, "no such table: *")) return no_such_table(*name);
   if (const auto name = named_in(said, "no such column: *")) return no_such_column(*name);
+  // An INSERT has words of its own, which begin with its table.
+  const std::string_view after_table =
+      said.substr(std::min(said.size(), said.find(' ', sizeof "table")));
+  if (const auto name = named_in(after_table, " has no column named *"))
+    return no_such_column(*name);
   if (const auto token = named_in(said, "near \"*\": syntax error")) {
     const auto offset = static_cast<std::size_t>(sqlite3_error_offset(db));
-    return mistake_at(*token, offset <= sql.size() ? sql.substr(0, offset) : "");
+    return mistake_at(std::string(*token), offset <= sql.size() ? sql.substr(0, offset) : "");
   }
   for (const Rewording& each : kRewordings) {
     const auto name = named_in(said, each.pattern);

@@ -53,7 +53,14 @@ const TAKEN = new RegExp("^((stream|sqlite|pragma|jsonb?|history|log)_.*|samples
   "anchors|anchored_spans|boot_spans|conflicts|forks|logs|meta|nodes|orphans|quarantine|" +
   "revocations|segments|streams)$", "i");
 
-const inSql = (name: string) => (/^[a-z_]\w*$/i.test(name) ? name : quoted(name));
+// The keywords that SQLite takes for a name only in quotes.
+const RESERVED = new RegExp("^(add|all|alter|and|as|autoincrement|between|case|cast|check|collate|commit|" +
+  "constraint|create|default|deferrable|delete|distinct|drop|else|escape|except|exists|foreign|from|" +
+  "group|having|in|index|insert|intersect|into|is|isnull|join|limit|not|nothing|notnull|null|on|or|" +
+  "order|primary|raise|references|returning|select|set|table|then|to|transaction|union|unique|update|" +
+  "using|values|when|where)$", "i");
+
+const inSql = (name: string) => (/^[a-z_]\w*$/i.test(name) && !RESERVED.test(name) ? name : quoted(name));
 
 // Shows rows, with the controls that choose their form, save them and pin their query.
 class Result {
@@ -184,7 +191,7 @@ export function query(page: Page) {
     const allStreams = [...await streams()], allTables = [...await tables()];
     const computed = await views(), allViews = [...computed.values()];
     const { rows: saved } = await sql<[string]>(
-      "SELECT name FROM temp.sqlite_schema WHERE type = 'view' AND name <> 'nodes' ORDER BY name");
+      "SELECT name FROM temp.sqlite_schema WHERE type = 'view' AND name NOT IN ('nodes', 'orphans') ORDER BY name");
     const otherViews = saved.flat().filter(name => !computed.has(name));
     const shared = new Set(allTables.map(([name]) => name.toLowerCase()));
     const tableOf = (name: string) =>
