@@ -1,8 +1,10 @@
 // The dialogs in which people name and retire a sensor, and describe its fields.
 import { Field, States, send } from "./api";
+import { isStale, unlessChanged } from "./conflict";
 import { ask, field as labelled, notify, select } from "./dialog";
 import { h } from "./dom";
 import { symbol } from "./format";
+import { inputUnitChoice } from "./input_unit";
 import {
   Entry, entriesOfStream, fieldLabel, knownRooms, loadMetadata, retirementsOf, sensorLabel, sensorRoom,
 } from "./metadata";
@@ -15,11 +17,14 @@ type Scope = Pick<Entry, "stream" | "device" | "tags">;
 const KINDS: [string, string][] = [["measurement", "Measurement"], ["counter", "Counter"],
   ["amount", "Amount, such as the rain of each interval"], ["direction", "Direction"], ["state", "State"]];
 const NOTHING = { label: null, unit: null, kind: null, states: null, position: null };
+const MEMBERS: Record<string, string> =
+  { label: "Name", unit: "Unit", kind: "Kind", states: "States", position: "First on the card", room: "Room" };
+const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b);
 
-const rowsOf = ({ stream, device, tags }: Scope) => entriesOfStream(stream)
+const rowsOf = ({ stream, device, tags }: Scope, all = entriesOfStream(stream)) => all
   .filter(entry => entry.device === device && tagsId(entry.tags) === tagsId(tags));
-function membersOf(scope: Scope, field: string, names: string[]) {
-  const row = rowsOf(scope).find(entry => entry.field === field);
+function membersOf(scope: Scope, field: string, names: string[], all?: Entry[]) {
+  const row = rowsOf(scope, all).find(entry => entry.field === field);
   return Object.fromEntries(names.map(name => [name, row?.[name as keyof Entry] ?? null]));
 }
 const save = (scope: Scope, field: string, members: object) =>
@@ -37,14 +42,36 @@ async function restore(scope: Scope, field: string, members: { label?: unknown }
   await loadMetadata(true);
 }
 
+const showMembers = (members: object) => Object.entries(members).map(([name, value]) =>
+  h("p", {}, `${MEMBERS[name]}: `, name === "position" ? (value === null ? "no" : "yes")
+    : (name === "states" ? statesText(value) : value) || "none"));
+
 // The changes that one dialog makes, which its notice can undo.
 class Edit {
   private readonly steps: { scope: Scope; field: string; before: object; after: object }[] = [];
+  private readonly seen: Entry[];
 
-  async save(scope: Scope, field: string, after: object) {
-    const before = membersOf(scope, field, Object.keys(after));
-    await save(scope, field, after);
-    this.steps.push({ scope, field, before, after });
+  // `what` is a text such as "the field power". Call it when the dialog opens.
+  constructor(stream: string, private readonly what: string) {
+    this.seen = entriesOfStream(stream);
+  }
+
+  // Saves only the members that the user has changed, and asks if somebody else has changed them, too.
+  async save(scope: Scope, field: string, wanted: object) {
+    const known = Object.assign(membersOf(scope, field, Object.keys(wanted), this.seen),
+      ...this.steps.filter(step => same([step.scope, step.field], [scope, field])).map(step => step.after));
+    const changes = Object.entries(wanted).filter(([name, value]) => !same(value, known[name]));
+    if (!changes.length) return;
+    const after = Object.fromEntries(changes);
+    const seen: Record<string, unknown> = Object.fromEntries(changes.map(([name]) => [name, known[name]]));
+    await unlessChanged({ what: this.what, seen, show: showMembers }, async before => {
+      await save(scope, field, { ...after, expected: before }).catch(error => {
+        // The name that a source gives its sensor is not stored.
+        if (field || !isStale(error) || !same(error.present, { ...before, label: null })) throw error;
+        return save(scope, field, { ...after, expected: error.present });
+      });
+      this.steps.push({ scope, field, before: before!, after });
+    });
   }
 
   // The next dialog must see the change, even if its event has not arrived yet.
@@ -101,22 +128,22 @@ function fieldForm(field: Field, sensor?: Scope) {
     !["bool", "text"].includes(field.type));
   kind.addEventListener("input", showNames);
   showNames();
-  let changed = false;
-  const element = h("div", { class: "field-form", oninput: () => (changed = true) },
+  const ofInput = inputUnitChoice(unit, field.name, sensor);
+  const element = h("div", { class: "field-form" },
     labelled("Name", label),
     labelled("Unit", unit, "Values stay as they are. Of the sinks, only Home Assistant gets it."),
-    labelled("Kind", kind), labelled("Applies to", scopes), names,
+    labelled("Kind", kind), labelled("Applies to", scopes), names, ofInput.element,
     h("label", { class: "row" }, first, "Show first on the card"));
+  const edit = new Edit(field.stream, `the field ${fieldLabel(field)}`);
 
-  async function submit(edit: Edit) {
-    if (!changed) return;
+  async function saveRows() {
     const scope = scopes.value === "sensor" ? sensor! : whole;
     const widens = scope === whole && origin !== whole;
     const members = Object.entries({
       label: label.value.trim() || null, unit: unit.value.trim() || null, kind: kind.value || null,
       states: statesFrom(states.value),
       // The choice for one sensor goes before that for its stream.
-      position: first.checked ? Number(scope === whole) : null,
+      position: !first.checked ? null : (scope === origin ? row.position : null) ?? Number(scope === whole),
     });
     await edit.save(scope, field.name,
       Object.fromEntries(members.filter(([, value]) => !widens || value !== null)));
@@ -128,14 +155,22 @@ function fieldForm(field: Field, sensor?: Scope) {
       }
     }
   }
+
+  async function submit() {
+    await saveRows();
+    const inInput = await ofInput.submit();
+    await edit.finish("The field is saved.");
+    // Readings keep the unit that their input has given them, so this has no Undo.
+    if (inInput) notify(inInput);
+  }
   return { element, submit };
 }
 
 // Edits a field for one sensor, or for all of its stream. Call loadMetadata() before.
 export function editField(field: Field, sensor?: Scope) {
-  const { element, submit } = fieldForm(field, sensor), edit = new Edit();
+  const { element, submit } = fieldForm(field, sensor);
   ask({ title: `Edit ${fieldLabel(field)}`, action: "Save", subject: [field, sensor],
-    body: element, submit: () => submit(edit).then(() => edit.finish("The field is saved.")) });
+    body: element, submit });
 }
 
 // Asks for the name and the room of a sensor, and calls `changed` when they are saved.
@@ -145,15 +180,15 @@ export function editSensor(sensor: Sensor, changed: () => unknown) {
   const name = h("input", { value: given, maxlength: 64,
     placeholder: words.find(word => word.from !== "given" && word.text !== place)?.text });
   const room = h("input", { value: place, maxlength: 64, placeholder: tags.room, list: "known-rooms" });
+  const edit = new Edit(stream, `the sensor ${titleOf(sensor)}`);
   ask({
     title: `Edit ${titleOf(sensor)}`, action: "Save", subject: sensor.id,
     body: [labelled("Name", name), labelled("Room", room, "Cards, alerts and messages use both."),
       h("datalist", { id: "known-rooms" }, knownRooms().map(value => h("option", { value })))],
     async submit() {
-      const edit = new Edit(), label = name.value.trim();
-      const members = { ...label !== given && { label: label || null },
-        ...room.value.trim() !== place && { room: room.value.trim() || null } };
-      if (Object.keys(members).length) await edit.save(keyOf(sensor), "", members);
+      const label = name.value.trim();
+      await edit.save(keyOf(sensor), "", { ...label !== given && { label: label || null },
+        ...room.value.trim() !== place && { room: room.value.trim() || null } });
       await edit.finish(label && label !== given ? `${titleOf(sensor)} is now ${label}.` : "The sensor is saved.", changed);
     },
   });

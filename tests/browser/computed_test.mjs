@@ -181,8 +181,8 @@ scenario('the forms compute a cost, a dew point, three phases and a stuck value'
   await describes(page, /from 600 to 600,/);
   await look(page, 'phases-form');
   await choose(page, 'Compute', 'The dew point');
-  await describes(page, /from 9\.2\d* to 9\.2\d*,/);
-  assert.equal(await control(page, 'Unit').inputValue(), '°C');
+  await describes(page, /from 9\.2\d* °C to 9\.2\d* °C,/);
+  assert.equal(await control(page, 'Unit').getAttribute('placeholder'), '°C');
 
   await choose(page, 'Compute', 'Energy times a price');
   await control(page, 'Price').fill('1,320');
