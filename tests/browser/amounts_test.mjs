@@ -151,6 +151,7 @@ async function keepsColours(page, explore, gateway) {
   const [warm, damp] = await colours('.legend .swatch', 'backgroundColor');
   assert.notEqual(warm, damp);
   await page.goto(`${gateway.url}#/sql?${new URLSearchParams({ q: 'SELECT time, humidity, temperature FROM air', chart: '' })}`);
+  await click(page, 'Run');
   await shows(page, '.legend li', /^humidity.*\ntemperature/);
   assert.deepEqual(await colours('.legend .swatch', 'backgroundColor'), [damp, warm]);
 
