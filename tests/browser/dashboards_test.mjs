@@ -51,7 +51,7 @@ scenario('every gateway shows the pinned panels in the chosen order', async (fle
   await click(page, 'Rename or delete');
   await page.getByLabel('Name', { exact: true }).fill('Works');
   await click(page, 'Save');
-  await shows(other, '.tabs a', ['Works']);
+  await shows(other, 'h1', ['Works']);
 
   // Each device keeps its own unit.
   for (const [{ port }, warmth, value] of [[near, 'Cel', 20], [far, '°F', 68]]) {
@@ -60,7 +60,7 @@ scenario('every gateway shows the pinned panels in the chosen order', async (fle
   }
   await eventually(async () => (await far.sql('SELECT count(*) FROM air'))[0][0] === 2);
   for (const kind of ['chart', 'value']) await addPanel(far, kind, kind, 'stream=air&field=warmth');
-  await other.reload();
+  await other.getByRole('link', { name: 'Plant' }).click();
   await shows(other, '.chart-axes button, .dashboard b', ['°C', '°F', '20 °C', '68 °F', '20 °C']);
 });
 

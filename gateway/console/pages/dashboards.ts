@@ -29,8 +29,8 @@ const forLabel = (panel: Pinned, label: string) => (label && followsLabel(panel)
 interface Cell { element: HTMLElement; tools: HTMLElement; life: Page; suggested: string; series: number }
 
 function sizeOf({ kind, wide }: Pinned, { series }: Cell): Size {
-  const isTile = kind === "value";
-  return { width: (isTile && series < 2 ? 1 : 2) * (wide ? 2 : 1), tall: !isTile || series > 3 };
+  const isTile = kind === "value", width = !isTile ? 2 : series < 2 ? 1 : series < 10 ? 2 : 5;
+  return { width: width * (wide ? 2 : 1), tall: !isTile || series > 3 };
 }
 
 export function dashboards(page: Page) {

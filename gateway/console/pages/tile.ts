@@ -3,15 +3,18 @@ import { suggestedTitle } from "../chart_plan";
 import { optionsOf, subjectsOf } from "../chart_query";
 import { withNames } from "../chart_sources";
 import { changesLabels } from "../device_groups";
-import { h, muted, update } from "../dom";
+import { h, icon, muted, update } from "../dom";
 import { SECOND, measured, measuredAll, symbol } from "../format";
 import { stateName, valueText } from "../metadata";
 import { Page } from "../page";
 import { tint } from "../quantity";
 import { sparkline } from "../sparkline";
 import { changesViews } from "../views";
+import { rangeText } from "./date_picker";
 import { TileLoader, TileValue } from "./tile_values";
 import "./tile.css";
+
+const NOTE = "A note on these readings";
 
 // A count of states or of directions is a number like any other.
 const isNumber = ({ value, field, aggregate }: TileValue) => typeof value === "number" &&
@@ -37,18 +40,20 @@ function changeOf({ value, before, unit, aggregate }: TileValue, text: string) {
 }
 
 // A single value says everything itself. Several ones share a caption, and say only what differs.
-function itemOf(shown: TileValue & { name: string }, text: string, shared: boolean) {
+function itemOf(shown: TileValue & { name: string }, text: string, shared: boolean, usualWhen?: string) {
   const { name, value, unit, when, stale, course, before, remark, field } = shown;
   const suffix = symbol(unit) && text.endsWith(` ${symbol(unit)}`) ? ` ${symbol(unit)}` : "";
   const compares = before && !stale && isNumber(shown);
+  const reading = [h("b", { title: isNumber(shown) ? measured(Number(value), unit) : text },
+    text.slice(0, text.length - suffix.length), suffix && h("small", {}, suffix)),
+  (!shared || stale) && h("span", { class: "tile-when" }, shared && when === usualWhen ? remark ?? when : when)];
   const item = h("li", { class: stale && "stale" },
-    shared && h("span", { class: "tile-name", title: name }, name),
-    h("b", { title: isNumber(shown) ? measured(Number(value), unit) : text },
-      text.slice(0, text.length - suffix.length), suffix && h("small", {}, suffix)),
-    (!shared || stale) && h("span", { class: "tile-when" }, when),
-    h("span", { class: "tile-change" },
-      compares ? [changeOf(shown, text), !shared && ` vs ${before.when}`] : !(shared && stale) && remark),
-    h("div", { class: "tile-course" }, course && sparkline(course)));
+    shared ? [h("span", { class: "tile-name", title: name }, name), reading]
+      : h("div", { class: "tile-value" }, reading),
+    h("span", { class: "tile-change" }, !compares ? !(shared && stale) && remark
+      : [changeOf(shown, text), !shared && [" ", h("span", { class: "tile-against" }, `vs ${before.when}`)]]),
+    h("div", { class: "tile-course", title: course && rangeText(course.range) }, course && sparkline(course)));
+  item.style.setProperty("--letters", String(text.length));
   tint(item, field);
   return item;
 }
@@ -59,7 +64,8 @@ export function tile(life: Page, params: URLSearchParams, title: Node,
   const options = optionsOf(params), loader = new TileLoader(subjectsOf(params)[0], options, life.signal);
   const list = h("ul", { class: "pinned-values" }), caption = h("p", { class: "tile-caption" });
   const note = muted(), more = h("p");
-  const details = h("details", { hidden: true }, h("summary", {}, "A note on these readings"), more);
+  const details = h("details", { hidden: true }, h("summary", { "aria-label": NOTE, title: NOTE },
+    icon("M12 2a10 10 0 100 20 10 10 0 000-20M12 11v6M12 7v.5")), more);
   let thorough = true;
 
   const load = life.task(async () => {
@@ -76,11 +82,11 @@ export function tile(life: Page, params: URLSearchParams, title: Node,
     list.style.setProperty("--series", String(all.length));
     if (shared) list.tabIndex = 0;  // it may scroll
     else list.removeAttribute("tabindex");
-    update(list, all.map((each, index) => itemOf(each, texts[index], shared)));
-    const whens = new Set(fresh.map(each => each.when)), against = fresh.find(each => each.before)?.before;
-    update(caption, shared && [whens.size === 1 && [...whens][0], against && `change vs ${against.when}`]
-      .filter(Boolean).join(" · "));
-    update(note, [!all.length && "No readings match.", ...loader.notes].filter(Boolean).join(" "));
+    const when = fresh.every(each => each.when === fresh[0].when) ? fresh[0]?.when : undefined;
+    const against = fresh.find(each => each.before)?.before;
+    update(list, all.map((each, index) => itemOf(each, texts[index], shared, when)));
+    update(caption, shared && [when, against && `change vs ${against.when}`].filter(Boolean).join(" · "));
+    update(note, loader.notes.join(" ") || (!all.length && "No readings match."));
     details.hidden = !loader.courseNotes.length;
     update(more, loader.courseNotes.join(" "));
     onShow(suggestedTitle(all, loader.field!, options), all.length);
