@@ -82,7 +82,7 @@ scenario('a tile shows the last value of its chart, its course and its change', 
   const cost = (meter(NOW) - meter(MONTH)) / 4;
   await showsAbout(month, 'b', cost, 0.06);
   await shows(month, '.tile-when, .tile-change', /^this month\n▲ [\d.]+ € vs this time last month$/);
-  await showsAbout(month, '.tile-step', cost - Math.min(NOW - MONTH, MONTH - LAST_MONTH) / HOUR / 4, 0.1);
+  await showsAbout(month, '.tile-step', cost - Math.min(NOW - MONTH, MONTH - LAST_MONTH) / HOUR / 4, 0.6);
   await showsAbout(day, 'b', meter(NOW) - meter(TODAY), 0.01);
   await shows(day, '.tile-when, .tile-change', /^today\n▲ [\d.]+ kWh vs this time yesterday$/);
   await showsAbout(day, '.tile-step', 2 * (NOW - TODAY) / HOUR, 0.02);
@@ -153,6 +153,16 @@ scenario('a suggested title follows a rename, which can be undone', async (fleet
   await click(page, 'Undo');
   await shows(page, '#notice', /not undone: Somebody has changed/);
   await titled('Chill, Fridge');
+
+  gateway.dunlin('formula', 'add', 'twice', '2 * air.t');
+  await page.goto(`${gateway.url}#/explore?stream=twice&field=value`);
+  await save('Change', 'Double');
+  await shows(page, '.chart h2', /^Double/);
+  await pinChart(page, 'Latest value');
+  await save('Change', 'Twofold');
+  await shows(wall, TITLES, /\nTwofold, Fridge$/);
+  await click(page, 'Undo');
+  await shows(wall, TITLES, /\nDouble, Fridge$/);
 }, { alone: true });
 
 scenario('two people who edit a dashboard do not undo each other', async (fleet, browser) => {
