@@ -36,7 +36,7 @@ async function drag(page, from, to) {
 // Returns whether a line or a bar crosses the middle of the first chart. Grid lines are grey.
 const drawnInMiddle = (page) => page.locator('canvas').first().evaluate((canvas) => {
   const { data } = canvas.getContext('2d').getImageData(canvas.width / 2, 0, 1, canvas.height);
-  return data.some((blue, n) => n % 4 === 2 && blue - data[n - 2] > 100 && data[n + 1] > 100);
+  return data.some((alpha, n) => n % 4 === 3 && alpha > 100 && Math.abs(data[n - 1] - data[n - 3]) > 40);
 });
 
 scenario('a chart moves live, fills a gap, and shades silent time', async (fleet, browser) => {
