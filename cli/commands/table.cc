@@ -140,6 +140,16 @@ Result<int> change_rows_or_readings(const NodeArguments& args, const std::string
   return kOk;
 }
 
+// The files do not tell whether their node keeps tables, so this asks the node.
+Result<int> with_cause_of_missing_table(Result<int> code, SharedTables& tables) {
+  if (code.ok() || code.error().reason != query::kNoSuchTable) return code;
+  const auto kept = tables.gateways_holding({});
+  if (kept.ok() || kept.error().reason != tables::kNoTables) return code;
+  Error error = code.error();
+  error.context += "; " + kept.error().context;
+  return error;
+}
+
 Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql,
                           bool yes) {
   const bool reads = query::kind_of_statement(sql) == query::StatementKind::reads;
@@ -149,7 +159,8 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
   if (!args.reason.empty() && !query::may_correct(sql))
     return {Errc::invalid_argument, "--reason is for statements that correct readings"};
   if (reads && args.as_of.empty())
-    return prefers_files(args, sql) ? query_files(args, sql) : query_remotely(args, sql);
+    return prefers_files(args, sql) ? with_cause_of_missing_table(query_files(args, sql), tables)
+                                    : query_remotely(args, sql);
   if (reads) return query_as_of(args, sql);
   if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
   if (query::may_correct(sql)) return change_rows_or_readings(args, sql, yes);

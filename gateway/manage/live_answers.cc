@@ -67,7 +67,7 @@ Result<json> system_json(const std::string& answer, UtcMicros now) {
 }
 
 Result<json> test_json(const std::string& answer) {
-  return read_answer(answer, R"({"works": false, "errors": [""], "hints": [""],
+  return read_answer(answer, R"({"works": false, "no_values": false, "errors": [""], "hints": [""],
     "messages": [{"source": "", "raw": "", "readings": [""], "errors": [""]}]})");
 }
 

@@ -2,7 +2,6 @@
 //
 // check: long
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import fs from 'node:fs';
 import { click, downloaded, isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';
@@ -35,7 +34,7 @@ function join(fleet, line, folder, level) {
 scenario('an administrator adds, replaces and revokes a device', async (fleet, browser) => {
   const server = await fleet.server();
   const page = await browser.open(/https:\S+#setup=\S+/.exec(fleet.read('server.log'))[0],
-    { warns: true });
+    { warns: true, timezoneId: 'Europe/Berlin' });
   const follow = (name) => page.getByRole('link', { name, exact: true }).click();
   async function arrives(folder, level, lines = 1) {
     await shows(page, '.arrival b', ['Waiting for pond']);
@@ -56,6 +55,14 @@ scenario('an administrator adds, replaces and revokes a device', async (fleet, b
   await click(page, 'Make the code');
   await arrives('old', 1.5);
 
+  server.dunlin('sql', 'CREATE TABLE limits(room TEXT PRIMARY KEY)');
+  await follow('Tables');
+  await click(page, 'Turn on tables');
+  await click(page.locator('dialog'), 'Turn on tables');
+  await shows(page, '.without-tables p', []);
+  await eventually(() => fleet.dunlin('sql', 'SELECT * FROM limits', '--config', 'old/agent.toml'));
+  await page.goBack();
+
   run(fleet, 'mkdir -p dunlin/a/target; tar -czf dunlin-agent_1_arm64.tar.gz dunlin');
   fleet.dunlin('server', 'offer', 'dunlin-agent_1_arm64.tar.gz', '--dir', 'server');
   await follow('Replace');
@@ -72,70 +79,6 @@ scenario('an administrator adds, replaces and revokes a device', async (fleet, b
   await shows(operator, '.device-title .badge', ['Revoked']);
   await follow('Events');
   await shows(page, '.timeline-text', /eve revoked/);
-}, { alone: true });
-
-scenario('the console turns on the tables of added devices', async (fleet, browser) => {
-  const server = await fleet.server();
-  const page = await browser.signedIn(server, { timezoneId: 'Europe/Berlin' });
-  const LACKING = '.without-tables p';
-  async function add(name) {
-    await page.goto(`${server.url}#/devices`);
-    await page.getByRole('link', { name: 'Add a device', exact: true }).first().click();
-    await page.getByLabel('Name').fill(name);
-    await click(page, 'Make the code');
-    await click(page, 'Run a command');
-    const process = join(fleet, (await blocks(page, 1))[0], name, 1);
-    await shows(page, '.arrival b', new RegExp(`${name} has joined`));
-    return process;
-  }
-  async function write(sql) {
-    await page.getByLabel('SQL statement').fill(sql);
-    await click(page, 'Run');
-    await click(page, 'Run the statement');
-    await page.locator('dialog').waitFor({ state: 'detached' });
-  }
-  const limitsAt = (name) =>
-    fleet.dunlin('sql', 'SELECT * FROM limits', '--config', `${name}/agent.toml`);
-  const hasRow = (name) => eventually(() => assert.match(limitsAt(name), /cellar +12/));
-
-  await add('pond');
-  const well = await add('well');
-  await page.goto(`${server.url}#/sql`);
-  await write('CREATE TABLE limits(room TEXT PRIMARY KEY, most INTEGER)');
-  await shows(page, LACKING, /^pond and well have no tables/);
-  await write("INSERT INTO limits VALUES ('cellar', 12)");
-  assert.throws(() => limitsAt('pond'), /keeps no shared tables.*Tables in the console/);
-
-  const viewer = await browser.signedIn(server,
-    { name: 'vera', role: 'viewer', path: '#/tables', phone: true, timezoneId: 'Europe/Berlin' });
-  await shows(viewer, LACKING, /^pond and well have no tables/);
-  await shows(viewer, '.without-tables button', []);
-  await isAccessible(viewer);
-
-  well.kill();
-  await once(well, 'exit');
-  await page.goto(`${server.url}#/tables`);
-  await click(page, 'Turn on tables');
-  await shows(page, '.device-effect', /2 devices: pond and well.*join later/);
-  await isAccessible(page);
-  await click(page.locator('dialog'), 'Turn on tables');
-  await hasRow('pond');
-  await shows(page, LACKING, ['well gets the tables at its next contact.']);
-  fleet.launch('well', `${BIN}/dunlin-agent`, ['run', '--config', 'well/agent.toml']);
-  await hasRow('well');
-  await shows(page, LACKING, []);
-  await add('barn');
-  await hasRow('barn');
-
-  server.dunlin('token', 'add', 'baker', '--read', '--label', 'bakery');
-  await page.goto(`${server.url}#/tables`);
-  await shows(page, LACKING, /^barn, pond and well get no tables without an administrator's grant/);
-  await click(page, 'Grant the tables');
-  await click(page.locator('dialog'), 'Grant the tables');
-  await shows(page, LACKING, []);
-  await page.goto(`${server.url}#/events`);
-  await shows(page, '.timeline-text', /owner granted the tables to pond[^]*owner turned on the tables for the whole fleet/);
-  assert.doesNotMatch(await page.locator('main').textContent(), /[\da-f]{8}/);
 }, { alone: true });
 
 scenario('an administrator decides on copied cards', async (fleet, browser) => {

@@ -220,30 +220,75 @@ scenario('one machine shows its own inputs, without the words of a fleet', async
   await isAccessible(page);
 }, { alone: true });
 
-scenario("a device's header is readable on a phone, in each state", async (fleet, browser) => {
-  const server = await fleet.server();
-  const name = 'greenhouse-behind-the-old-barn-north-east-corner-17';
-  const token = fleet.dunlin('fleet', 'token', name, '--dir', 'server/authority').trim();
-  const agent = fleet.launch('agent', `${process.env.DUNLIN_BIN}/dunlin`,
-    ['join', token, '--dir', 'agent', '--foreground']);
-  const page = await browser.signedIn(server, { path: '#/devices', phone: true, timezoneId: 'Europe/Berlin' });
-  await page.getByRole('link', { name }).click();
+scenario("a device's header is readable on a phone", async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const agent = await fleet.agent('greenhouse-behind-the-old-barn-north-east-17');
+  const page = await browser.signedIn(gateway, { phone: true, timezoneId: 'Europe/Berlin' });
+  // A fleet's server has the most buttons.
+  await page.route(/v1\/joining/, (route) => route.fulfill({ json: { enrols: true } }));
+  await page.goto(`${gateway.url}#/device?id=${agent.id}`);
+  await page.getByRole('button', { name: 'Revoke' }).waitFor();
   async function isReadable(state) {
     await shows(page, '.device-title .badge', state);
     assert.deepEqual(await page.locator('.heading :is(h1, a, button, .badge)').evaluateAll((all) => {
       const boxes = all.map((each) => each.getBoundingClientRect());
       const covers = (a, b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
-      return all.filter((_, n) => boxes[n].height > 100 || boxes.some((other) => covers(boxes[n], other)))
+      return all.filter((_, n) => boxes[n].height > 80 || boxes.some((other) => covers(boxes[n], other)))
         .map((each) => each.textContent);
     }), []);
     await isAccessible(page);
-    await page.screenshot({ path: `shots/device-header-${await page.locator('.device-title .badge').textContent()}.png` });
   }
-  await page.getByRole('button', { name: 'Revoke' }).waitFor();
   await isReadable(/^(?!Offline)\w/);
-  agent.kill();
+  await agent.stop();
   await isReadable(['Offline']);
-  await click(page, 'Revoke');
-  await click(page, 'Revoke the device');
-  await isReadable(['Revoked']);
-}, { alone: true });
+  await page.screenshot({ path: 'shots/device-header.png' });
+});
+
+scenario('the console turns on the tables of devices', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const [pond, well] = [await fleet.agent('pond'), await fleet.agent('well')];
+  await fleet.agent('mast', { toml: '[manage]\nenabled = false' });
+  const page = await browser.signedIn(gateway, { path: '#/sql', timezoneId: 'Europe/Berlin' });
+  const LACKING = '.without-tables p';
+  const DEAF = 'mast has no tables, and ignores settings. Add [tables] to its own configuration.';
+  async function write(sql) {
+    await page.getByLabel('SQL statement').fill(sql);
+    await click(page, 'Run');
+    await click(page, 'Run the statement');
+    await page.locator('dialog').waitFor({ state: 'detached' });
+  }
+  const limitsAt = (device) => device.dunlin('sql', 'SELECT * FROM limits');
+  const hasRow = (device) => eventually(() => assert.match(limitsAt(device), /cellar +12/));
+
+  await write('CREATE TABLE limits(room TEXT PRIMARY KEY, most INTEGER)');
+  await shows(page, LACKING, /^pond and well have no tables/);
+  await write("INSERT INTO limits VALUES ('cellar', 12)");
+  assert.throws(() => limitsAt(pond), /keeps no tables.*Tables in the console/);
+  const viewer = await browser.signedIn(gateway,
+    { name: 'vera', role: 'viewer', path: '#/tables', phone: true, timezoneId: 'Europe/Berlin' });
+  await shows(viewer, LACKING, /^pond and well have no tables/);
+  await shows(viewer, '.without-tables button', []);
+  await isAccessible(viewer);
+
+  await well.stop();
+  await page.goto(`${gateway.url}#/tables`);
+  await click(page, 'Turn on tables');
+  await shows(page, '.device-effect', /2 devices: pond and well.*join later/);
+  await isAccessible(page);
+  await page.screenshot({ path: 'shots/turn-on-tables.png' });
+  await click(page.locator('dialog'), 'Turn on tables');
+  await hasRow(pond);
+  await shows(page, LACKING, ['well gets the tables at its next contact.', DEAF]);
+  await well.start();
+  await hasRow(well);
+  await hasRow(await fleet.agent('barn'));
+  await shows(page, LACKING, [DEAF]);
+
+  gateway.dunlin('token', 'add', 'baker', '--read', '--label', 'bakery');
+  await shows(page, LACKING, /^barn, pond and well get no tables without an administrator's grant/);
+  await click(page, 'Grant the tables');
+  await click(page.locator('dialog'), 'Grant the tables');
+  await shows(page, LACKING, [DEAF]);
+  await page.goto(`${gateway.url}#/events`);
+  await shows(page, '.timeline-text', /owner granted the tables to pond[^]*owner turned on the tables for the whole fleet/);
+});

@@ -217,6 +217,7 @@ scenario('a double click changes things once, and Events has plain words', async
   assert.doesNotMatch((await other.locator('.timeline-text').allTextContents()).join('\n'),
     /SELECT|NULL|fleet_|@exchange|[{}]|[\da-f]{8}|T\d\d:/);
   await isAccessible(other);
+  await other.screenshot({ path: 'shots/events-words.png' });
 }, { alone: true });
 
 scenario('Events releases and discards a segment of a hostile node', async (fleet, browser) => {

@@ -470,7 +470,7 @@ scenario('a retained number makes a card, once', async (fleet, browser) => {
   await choose(page, 'MQTT messages');
   await page.getByText('More settings').click();
   // A saved input would store nothing in these two cases.
-  await test({ 'MQTT broker': broker.url, Topics: 'cistern/level', TOML: 'clean.value.max = 5' },
+  await test({ 'MQTT broker': broker.url, Topics: 'cistern/level', TOML: 'max = 5' },
     /drop them all/);
   await test({ Topics: '$share/pumps/cistern/level', TOML: '' }, /no reading has arrived yet/);
   await shows(page, '.input-result .caution', /no kept messages to a shared subscription/);

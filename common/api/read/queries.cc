@@ -16,8 +16,9 @@ namespace {
 
 constexpr std::size_t kWritesMax = 2;
 constexpr std::size_t kCurrentReadsMax = 2;
-constexpr std::string_view kTurnOnTables =
-    "turn them on under Tables in the console, or add [tables] to its configuration";
+constexpr std::string_view kKeepsNoTables =
+    "this node keeps no tables besides its streams; turn them on under Tables in the console, or "
+    "add [tables] to its configuration";
 
 bool wants_originals(const http::Request& request) {
   return request.parameter("original").value_or("false") != "false";
@@ -122,8 +123,7 @@ http::Response Queries::stream(const http::Request& request, QueryPool::Kind kin
 }
 
 http::Response Queries::no_tables() {
-  return http::problem(404, tables::kNoTables, "Not Found",
-                       "this node keeps no tables; " + std::string(kTurnOnTables));
+  return http::problem(404, tables::kNoTables, "Not Found", std::string(kKeepsNoTables));
 }
 
 http::Response Queries::write(const std::function<http::Response()>& handler) {
@@ -193,8 +193,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
   const bool saved = request.parameter("saved") == "true";
   const auto explained = [has_tables = tables != nullptr](Error error) {
     if (!has_tables && error.reason == query::kNoSuchTable)
-      error.context +=
-          "; this device keeps no shared tables, so if you mean one, " + std::string(kTurnOnTables);
+      error.context += "; " + std::string(kKeepsNoTables);
     return error;
   };
   if (!limit) {

@@ -72,6 +72,7 @@ std::string test_answer(const Result<TrialResult>& result) {
   json errors = result->errors;
   if (result->source_taken && errors.empty()) errors.push_back("another input has this port open");
   return answer_text({{"works", result->works},
+                      {"no_values", result->no_values},
                       {"messages", messages},
                       {"errors", errors},
                       {"hints", result->hints}});

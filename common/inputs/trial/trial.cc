@@ -60,6 +60,7 @@ class Trial final : public InputSink {
     const std::lock_guard lock(mutex_);
     TrialResult result = result_;
     result.works = heard_ && !failed_;
+    result.no_values = showed_reading_ && !has_value_;
     if (cut_) result.hints.emplace_back("The source gave more than this test shows.");
     return result;
   }
@@ -97,6 +98,12 @@ class Trial final : public InputSink {
       add_to_message(result_.messages.back().readings, text);
     }
     full_ = was_full;
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      for (std::size_t i = 0; i < rows.fields(); ++i) {
+        has_value_ = has_value_ || (schema.fields[i].type != FieldType::tag &&
+                                    rows.cell(row, i).kind != Cell::Kind::missing);
+      }
+    }
     heard_ = showed_reading_ = true;
     end_within(has_raw_ ? kAfterReading : Duration());
     return {};
@@ -203,7 +210,7 @@ class Trial final : public InputSink {
   bool full_ = false;     // the result lacks the latest message
   bool cut_ = false;      // the result lacks something
   bool heard_ = false, failed_ = false;
-  bool showed_reading_ = false;
+  bool showed_reading_ = false, has_value_ = false;
   bool stopped_ = false;  // the driver has returned
   bool ended_ = false;    // and the result has its error
 };

@@ -22,6 +22,7 @@ struct TrialResult {
   std::vector<std::string> hints;
   bool source_taken = false;  // another input has the port open, so nothing was tested
   bool works = false;         // readings came or were dropped on purpose, without any error
+  bool no_values = false;     // readings came, but cleaning has left no value in any of them
 };
 
 // Runs an input for at most `wait`, and stores nothing. Ends soon after the first readings or a

@@ -5,7 +5,7 @@ import { withoutNoisyNumbers } from "../format";
 
 // The answer of POST /v1/inputs/test.
 export interface Trial {
-  works: boolean; errors: string[]; hints: string[];
+  works: boolean; no_values: boolean; errors: string[]; hints: string[];
   messages: { source: string; raw: string; readings: string[]; errors: string[] }[];
 }
 
@@ -33,19 +33,19 @@ export const isSilent = ({ messages }: Trial) => !messages.length;
 
 export function trialResult(trial: Trial, device: string): Child {
   const { works, messages, errors, hints } = trial;
-  const readings = messages.some(each => each.readings.length > 0);
+  const readings = !trial.no_values && messages.some(each => each.readings.length > 0);
   const failed = errors.length > 0 || messages.some(each => each.errors.length > 0);
   // Without a reading, `works` only says that nothing is wrong.
-  const delivers = works && readings;
+  const delivers = works && readings, dropped = failed || trial.no_values;
   const verdict = delivers ? `It works on ${device}.`
-    : works && failed ? "Messages arrive, but these settings drop them all."
+    : works && dropped ? "Messages arrive, but these settings drop them all."
     : works ? "Nothing is wrong, but no reading has arrived yet."
     : readings ? "It works only in part."
     : failed ? "It does not work yet." : "No reading has arrived.";
   return [
     h("p", { class: `input-verdict ${delivers ? "ok" : "warning"}` }, h("b", {}, verdict),
       delivers ? " Check the values, and save."
-        : works && !failed && " Once saved, the input waits for the sensor's next message."),
+        : works && !dropped && " Once saved, the input waits for the sensor's next message."),
     errorsOf(errors),
     hints.map(hint => h("p", { class: "caution" }, foreignProse(localWords(hint)))),
     messages.length > 0 && h("ul", { class: "card input-messages", tabindex: 0,
