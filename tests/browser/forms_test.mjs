@@ -77,6 +77,31 @@ const CASES = {
     assert.equal(await conditionOf(gateway, 'cold'), 'air.t > 21.5 for 1m');
   },
 
+  async 'an input loses no half of a row'({ page, gateway, pond }) {
+    await page.goto(`${gateway.url}#/device?id=${pond.id}&tab=sensors`);
+    await click(page, 'Add a sensor');
+    await page.getByRole('button', { name: /^Pulse counter/ }).click();
+    await page.getByLabel('What it counts').fill('rain');
+    await page.getByLabel('GPIO number').fill('17');
+    await click(page, 'Add a row');
+    await page.getByLabel('GPIO number').last().fill('27');
+    await click(page, 'Save');
+    assert.match(await page.locator('dialog :focus').evaluate((input) => input.validationMessage), /whole row/);
+    await confirm(page, 'Cancel');
+  },
+
+  async 'a row of a table takes a decimal comma'({ page, gateway }) {
+    await other(gateway, 'POST', 'sql', { sql: 'CREATE TABLE prices(item TEXT PRIMARY KEY, euros REAL)' });
+    await page.goto(`${gateway.url}#/tables`);
+    await page.getByRole('link', { name: 'prices' }).click();
+    await shows(page, 'th', /euros/);
+    await click(page, 'Add row');
+    await control(page, 'item').fill('1,5');
+    await control(page, 'euros').fill('0,32');
+    await confirm(page, 'Save');
+    assert.deepEqual(await gateway.sql('SELECT item, euros FROM prices'), [['1,5', 0.32]]);
+  },
+
   async 'two people edit one rule'({ page, gateway }) {
     const put = (limit) => other(gateway, 'PUT', 'rules/warm', { condition: `air.t > ${limit}`, scope: 'fleet' });
     const stored = () => conditionOf(gateway, 'warm');
