@@ -90,7 +90,7 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
     fleet.agent('mast').then((agent) => agent.say('wind speed=3').then(() => agent))]);
   const page = await browser.open(`${gateway.url}#/device?id=${pond.id}&tab=inputs`);
   await shows(page, `${column('Input')} b`, ['meter', 'line_protocol']);
-  await shows(page, column('State'), ['Failing', 'Waiting']);
+  await shows(page, column('State'), /^Failing\nWaiting/);
   await shows(page, column('Last error'), /meter\.csv.*\nNone$/);
   await shows(page, '.device-facts', /Version\d+\.\d+\.\d+.*Link usage[\d.]+ k?B this month/);
   fs.writeFileSync(`${fleet.folder}/meter.csv`, 'time,level\n');
