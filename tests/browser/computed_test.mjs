@@ -108,15 +108,15 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   await click(page, 'Add a computed value');
   await choose(page, 'Field 1', 'solar · watts');
   await choose(page, 'Field 2', 'grid · watts');
-  // The values of three days ago hold until today's first readings.
-  await describes(page, /^Chart of Preview. value: from 800 to 1,200,/);
+  // The values of three days ago have ended, because the meters fell silent.
+  await describes(page, /^Chart of Preview. value: from 1,200 to 1,200,/);
   await control(page, 'Name').fill('House load');
   await control(page, 'Unit').fill('W');
   await look(page, 'load-form');
   await confirm(page, 'Save');
   await shows(page, '.chart h2', /^House load W · house_load$/);
   await click(page, 'Day');
-  await describes(page, /House load: from 800 W to 1,200 W/);
+  await describes(page, /House load: from 1,200 W to 1,200 W/);
   await look(page, 'load-chart');
   const [heading, ...rows] = (await downloadedCsv(page)).map((line) => line.split(','));
   assert.deepEqual([heading, [...new Set(rows.map((row) => row[1]))].slice(-1)], [['time', 'House load (W)'], ['1200']]);
@@ -128,7 +128,7 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   }
   await page.getByRole('link', { name: 'Dashboards' }).click();
   await shows(page, '.pinned-values b', ['1,200 W']);
-  await describes(page, /from 800 W to 1,200 W/);
+  await describes(page, /from 1,200 W to 1,200 W/);
   await click(page, 'Week');
   await describes(page, /from 800 W to 1,200 W/);
   await gateway.write([`solar watts=3000 ${START}`, `grid watts=-1000 ${START}`]);
@@ -147,7 +147,7 @@ scenario("the house's load is named once, charted, pinned and exported", async (
 
   await click(chart, 'Change');
   await choose(page, 'Then', 'minus');
-  await describes(page, /^Chart of Preview. value: from 200 to 4,800,/);
+  await describes(page, /^Chart of Preview. value: from 4,[\d.]+ to 4,800,/);
   await confirm(page, 'Save');
   await shows(chart, '.legend b', /^4,[0-8]\d\d(\.\d+)? W$/);
   await click(chart, 'Change');

@@ -120,7 +120,7 @@ export function events(page: Page) {
       ? await Promise.all([catalog(), loadMetadata()]) : [];
     entries = found;
     const undoable =
-      new Set(corrections.filter(each => each.state === "active").map(each => each.id));
+      new Set(corrections.filter(each => ["active", "broken"].includes(each.state)).map(each => each.id));
     update(list,
       answer.problem &&
         h("p", { class: "error" }, `New events are not recorded: ${answer.problem}`),

@@ -406,7 +406,7 @@ def test_a_device_with_too_many_streams_is_revoked(server):
 def test_broken_corrections_are_undone(rig, link):
     def undo():
         problem(gate, "correction_broken")
-        [name] = [each["id"] for each in gate.records("/v1/corrections") if each["state"] == "active"]
+        [name] = [each["id"] for each in gate.records("/v1/corrections") if each["state"] != "undone"]
         gate.dunlin(*advised(gate, "correction_broken", "correction undo"), name)
         ends(gate, "correction_broken")
         shows(gate, "SELECT count(*) FROM notes", [[2]])
