@@ -267,7 +267,7 @@ scenario('a pinned query follows the range of its dashboard', async (fleet, brow
   await page.getByLabel('SQL statement').fill("SELECT ':from'");
   assert(await ranges.isHidden());
   await page.getByLabel('SQL statement').fill(`SELECT time, s.watts AS solar, s.watts + g.watts AS house
-    FROM solar('1m') s JOIN grid('1m') g USING (time) WHERE time BETWEEN :from AND :to`);
+    FROM solar('1m', 'mean') s JOIN grid('1m', 'mean') g USING (time) WHERE time BETWEEN :from AND :to`);
   await click(page, 'Run');
   await shows(page, 'main [role=status]', /^119 rows/);
   await click(ranges, 'Week');
@@ -323,7 +323,7 @@ scenario('a formula joins two devices, and a view shows its rows', async (fleet,
   await page.getByRole('link', { name: 'Explore' }).click();
   await click(page, 'Add a computed value');
   await choose(page, 'Compute', 'An SQL query');
-  const written = "SELECT time, s.watts + g.watts AS value FROM solar('1m') s JOIN grid('1m') g USING (time)";
+  const written = "SELECT time, s.watts + g.watts AS value FROM solar('1m', 'mean') s JOIN grid('1m', 'mean') g USING (time)";
   await control(page, 'Name').fill('Kilowatts');
   await control(page, 'SQL').fill('SELECT watts FROM solar');
   await click(page, 'Save');
