@@ -1675,7 +1675,7 @@ components:
 
   schemas:
     Texts: {type: array, items: {type: string}}
-    Expected: {nullable: true, description: "What the client has seen, or null for nothing. If it is outdated, the answer is 409. See Simultaneous edits in http.md."}
+    Expected: {description: "What the client has seen, or null for nothing. If it is outdated, the answer is 409. See Simultaneous edits in http.md."}
     Time: {type: string, description: "Microseconds, or a text such as 2026-11-22 10:30 in UTC."}
     Values: {type: array, items: {type: array, items: {}}}
     Rows:
