@@ -313,6 +313,7 @@ std::string Wording::subjects_json(const Series& series) const {
     subjects = {spelt.stream + "." + spelt.field.name};
   }
   if (const Formula* const formula = formula_of(series)) {
+    if (std::ranges::count(formula->is_computed, true) > 0) return "[]";
     const Formula::Operand& first = formula->operands[0];
     for (const Formula::Operand& each : formula->operands) {
       if (!declared_.contains({series.node, each.name}) || !has_same_selector(each, first) ||
