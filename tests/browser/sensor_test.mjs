@@ -222,6 +222,17 @@ scenario('Overview groups by label, and a pencil renames an offline device', asy
   await shows(page, '[data-column=name] > a:first-child', ['gateway', 'oven-room', 'till']);
   await page.getByRole('link', { name: 'Events' }).click();
   await shows(page, '.timeline-text', /owner renamed a device to oven-room/);
+  await click(page.locator('#notice'), 'Undo');
+  await page.getByRole('link', { name: 'Devices' }).click();
+  await shows(page, '[data-column=name] > a:first-child', ['gateway', 'raspberrypi', 'till']);
+
+  await page.getByLabel('Select this page').check();
+  await click(page, 'Labels');
+  await page.getByLabel('New labels').fill('bakery');
+  await confirm(page, 'Save the labels');
+  await shows(page, '.device-label', /bakery[^]*bakery/);
+  await click(page.locator('#notice'), 'Undo');
+  await shows(page, '.device-label', ['bakery', 'butcher']);
 });
 
 scenario('charts and dashboards select by label', async (fleet, browser) => {
