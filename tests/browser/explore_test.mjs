@@ -291,7 +291,7 @@ scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser
   assert.deepEqual(await stored(), [1198, 1200, 10, 20]);
 
   await click(phone, 'Pin');
-  assert.equal(await phone.getByLabel('Title').inputValue(), 'warmth, hall');
+  assert.equal(await phone.getByLabel('Title').getAttribute('placeholder'), 'warmth, hall');
   await phone.keyboard.press('Escape');
   await click(phone, 'Make a rule');
   const inputs = phone.locator('dialog :is(input, textarea)');
