@@ -469,13 +469,14 @@ scenario('a retained number makes a card, once', async (fleet, browser) => {
   await click(page, 'Add a sensor');
   await choose(page, 'MQTT messages');
   await page.getByText('More settings').click();
-  // A saved input would store nothing in these two cases.
+  // A saved input may store nothing in these two cases.
   await test({ 'MQTT broker': broker.url, Topics: 'cistern/level', TOML: 'max = 5' },
     /drop them all/);
   await test({ Topics: '$share/pumps/cistern/level', TOML: '' }, /no reading has arrived yet/);
   await shows(page, '.input-result .caution', /no kept messages to a shared subscription/);
+  await enter(page, { Topics: 'cistern/flow' });
   await save(page);
-  await shows(page, cell('mqtt', 'State'), ['WaitingFor a new message on $share/pumps/cistern/level']);
+  await shows(page, cell('mqtt', 'State'), ['WaitingFor a new message on cistern/flow']);
 
   await click(page, 'Edit the input mqtt');
   await test({ Topics: 'cistern/level' }, /^It works/);

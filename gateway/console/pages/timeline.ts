@@ -107,6 +107,7 @@ function sentence(entry: Entry, streams?: Catalog, many?: string): Child {
       ` at ${moment(step)}`,
       action === "set" && (detail === "consumption" ? " as consumption" : " as the exchange of a meter")];
   }
+  const on = entry.node !== "" && [" on ", device];  // the row of a query may name no device
   const kept = subject === "*" ? "all readings" : h("b", {}, subject);
   switch (`${kind} ${action}`) {
     case "setting set": return [user, " set ", code(subject), " to ", code(detail), scope("for")];
@@ -140,9 +141,9 @@ function sentence(entry: Entry, streams?: Catalog, many?: string): Child {
     case "member approved": return [user, " approved ", device];
     case "member dismissed": return [user, " dismissed a copy of ", device];
     case "member readmitted": return [user, " let ", device, " in again"];
-    case "alert fired": return ["An alert of ", rule, " fired on ", device];
-    case "alert ended": return ["An alert of ", rule, " ended on ", device];
-    case "alert withdrawn": return ["An alert of ", rule, " was withdrawn on ", device];
+    case "alert fired": return ["An alert of ", rule, " fired", on];
+    case "alert ended": return ["An alert of ", rule, " ended", on];
+    case "alert withdrawn": return ["An alert of ", rule, " was withdrawn", on];
     case "device appeared": return [device, " appeared for the first time"];
     case "device offline": return [device, " went offline"];
     case "device online": return [device, " came back"];

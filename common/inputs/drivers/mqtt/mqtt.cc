@@ -629,7 +629,7 @@ class MqttInput final : public Input {
           "kept values. After that, only new measurements count.");
     if (withheld)
       sink.hint(
-          "The topics are right, but a broker gives no kept messages to a shared subscription.");
+          "The topics are right, but most brokers give no kept messages to a shared subscription.");
     if (fits) return {};
     if (!connected_at) return {Errc::timeout, options_.transport.url + " does not answer"};
     if (!announced_.empty()) {
