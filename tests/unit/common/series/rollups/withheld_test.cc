@@ -213,7 +213,7 @@ TEST_P(RandomBatches, CountEachReadingOnceHoweverMuchIsFetched) {
     for (const auto& [text, length] : {std::pair("1m", kMinute), std::pair("1h", kHour)}) {
       EXPECT_EQ(totals(text), expected(length)) << text;
       EXPECT_EQ(said().summarised.size(), summarised ? 1U : 0U);
-      EXPECT_TRUE(said().exact()) << said().note();
+      EXPECT_TRUE(said().exact()) << said().note().text();
     }
   };
   compare(true);
@@ -233,11 +233,11 @@ INSTANTIATE_TEST_SUITE_P(Seeds, RandomBatches, testing::Range<std::uint64_t>(0, 
 TEST_F(WithheldReadings, EachInexactAnswerSaysSo) {
   const Interval batch = withhold_two_minutes();
   EXPECT_THAT(ask("SELECT time || '' FROM air"), ElementsAre());
-  EXPECT_THAT(said().note(), HasSubstr("lacks withheld readings of node"));
+  EXPECT_THAT(said().note().text(), HasSubstr("lacks withheld readings of node"));
   ask("SELECT time || '' FROM air WHERE time < " + std::to_string(kMidnight));
-  EXPECT_EQ(said().note(), "");
+  EXPECT_EQ(said().note().text(), "");
   EXPECT_THAT(ask("SELECT t || '' FROM air('1h', 'max')"), ElementsAre("20.0"));
-  EXPECT_EQ(said().note(), "The answer uses summaries of node in place of raw readings.");
+  EXPECT_EQ(said().note().text(), "The answer uses summaries of node in place of raw readings.");
   EXPECT_THAT(totals("10s"), ElementsAre("0 2 1.0 3.0 4.0", "60 2 10.0 20.0 30.0"));
   EXPECT_EQ(said().cut_seconds, 60);
   for (const char* aggregate : {"last", "median", "increase", "time_mean"}) {
@@ -246,12 +246,12 @@ TEST_F(WithheldReadings, EachInexactAnswerSaysSo) {
   }
   const std::string latest = "SELECT value || '' FROM latest('air')";
   EXPECT_THAT(ask(latest), ElementsAre("15.0"));
-  EXPECT_THAT(said().note(), HasSubstr("mean of a period"));
+  EXPECT_THAT(said().note().text(), HasSubstr("mean of a period"));
   fetch(batch);
   EXPECT_THAT(ask(latest), ElementsAre("20.0"));
-  EXPECT_EQ(said().note(), "");
+  EXPECT_EQ(said().note().text(), "");
   EXPECT_EQ(ask("SELECT time || '' FROM air").size(), 4U);
-  EXPECT_EQ(said().note(), "");
+  EXPECT_EQ(said().note().text(), "");
 }
 
 TEST_F(WithheldReadings, ALatestReadingSaysThatItsPeriodHasWithheldOnes) {
@@ -263,7 +263,7 @@ TEST_F(WithheldReadings, ALatestReadingSaysThatItsPeriodHasWithheldOnes) {
   EXPECT_EQ(said().lacking.size(), 1U);
   fetch(later);
   EXPECT_THAT(ask(latest), ElementsAre("3.0"));
-  EXPECT_EQ(said().note(), "");
+  EXPECT_EQ(said().note().text(), "");
 }
 
 TEST_F(WithheldReadings, SummariesOutliveRetentionAsHours) {
@@ -311,7 +311,7 @@ TEST_F(WithheldReadings, ACorrectionRemovesTheLateSummariesThatItMayMakeWrong) {
   correct("DELETE FROM air WHERE t > 15", [&] { batch = withhold_two_minutes(); });
   for (int packed = 0; packed < 2; ++packed) {
     EXPECT_THAT(totals("1m"), ElementsAre("0 2 1.0 3.0 4.0"));
-    EXPECT_THAT(said().note(), HasSubstr("Corrections have made"));
+    EXPECT_THAT(said().note().text(), HasSubstr("Corrections have made"));
     EXPECT_THAT(ask("SELECT max(\"t.max\") || '' FROM \"stream_@summary/air\""),
                 ElementsAre("3.0"));
     EXPECT_THAT(ask("SELECT value || '' FROM latest('air')"), ElementsAre("2.0"));
@@ -321,7 +321,7 @@ TEST_F(WithheldReadings, ACorrectionRemovesTheLateSummariesThatItMayMakeWrong) {
   fetch(batch);
   correct("UPDATE air SET t = t + 1");
   EXPECT_THAT(totals("1m"), ElementsAre("0 2 2.0 4.0 6.0", "60 1 11.0 11.0 11.0"));
-  EXPECT_EQ(said().note(), "");
+  EXPECT_EQ(said().note().text(), "");
 }
 
 TEST_F(WithheldReadings, SummariesFollowWholeDeletionsAndRenames) {
@@ -332,7 +332,7 @@ TEST_F(WithheldReadings, SummariesFollowWholeDeletionsAndRenames) {
   correct("ALTER TABLE air RENAME COLUMN t TO warmth");
   correct("ALTER TABLE air RENAME TO climate");
   EXPECT_THAT(totals("1m", "'climate', 'warmth'"), ElementsAre("60 2 10.0 20.0 30.0"));
-  EXPECT_THAT(said().note(), Not(HasSubstr("lacks")));
+  EXPECT_THAT(said().note().text(), Not(HasSubstr("lacks")));
   EXPECT_THAT(ask("SELECT room || warmth FROM climate('1h') WHERE room = 'b'"),
               ElementsAre("b15.0"));
 }
