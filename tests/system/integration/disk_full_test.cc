@@ -430,11 +430,14 @@ TEST(AgentBound, RefuseNewKeepsStoredReadings) {
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(test::eventually([&] { return a.events("input_ended").size() == 1; },
                                std::chrono::seconds(60)));
-  const auto refused =
-      static_cast<std::int64_t>(a.metric("dunlin_readings_refused_total{reason=\"storage_full\"}"));
+  std::int64_t refused = 0;  // it grows until the last buffer is flushed
+  ASSERT_TRUE(test::eventually([&] {
+    refused = static_cast<std::int64_t>(
+        a.metric("dunlin_readings_refused_total{reason=\"storage_full\"}"));
+    return a.readings() + refused == 1'000'000;
+  })) << a.readings()
+      << " stored, " << refused << " refused";
   EXPECT_GT(refused, 100'000);
-  ASSERT_TRUE(test::eventually([&] { return a.readings() + refused == 1'000'000; }))
-      << a.readings();
   EXPECT_EQ(a.metric("dunlin_lost_entries_total{policy=\"drop_oldest\"}"), 0);
   EXPECT_LT(a.events("readings_refused").size(), 5u);  // the warnings are rate-limited
   const std::string told = std::to_string(refused) + " readings refused, broker not connected: ";
