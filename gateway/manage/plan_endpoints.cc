@@ -8,6 +8,7 @@
 #include "common/api/read/queries.h"
 #include "common/api/request_body.h"
 #include "common/api/status/replaced_nodes.h"
+#include "common/base/text/json.h"
 #include "common/base/text/text.h"
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/field_metadata.h"
@@ -183,15 +184,13 @@ void change_metadata(Body& body, series::Metadata::Row& row) {
 json present_metadata(const Body& body, const series::Metadata::Row& row) {
   using series::Metadata;
   const auto or_null = [](const auto& member) { return member ? json(*member) : json(); };
-  const json all{
-      {"label", or_null(row.label)},
-      {"room", or_null(row.unit)},
-      {"retired", row.states ? json(Metadata::is_retired(*row.states)) : json()},
-      {"unit", or_null(row.unit)},
-      {"kind", row.kind ? json(std::string(to_string(*row.kind))) : json()},
-      {"states",
-       row.states ? json::parse(series::states_json(*row.states), nullptr, false) : json()},
-      {"position", or_null(row.position)}};
+  const json all{{"label", or_null(row.label)},
+                 {"room", or_null(row.unit)},
+                 {"retired", row.states ? json(Metadata::is_retired(*row.states)) : json()},
+                 {"unit", or_null(row.unit)},
+                 {"kind", row.kind ? json(std::string(to_string(*row.kind))) : json()},
+                 {"states", row.states ? parse_json(series::states_json(*row.states)) : json()},
+                 {"position", or_null(row.position)}};
   json present = json::object();
   for (auto each = all.begin(); each != all.end(); ++each) {
     if (body.has(each.key())) present[each.key()] = *each;
