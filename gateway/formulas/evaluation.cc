@@ -208,10 +208,11 @@ void Evaluation::end_bucket(Output& output) const {
   expected.last = series::is_open_end(expected.last)
                       ? covered.last
                       : std::min(expected.last, std::max(horizon_, covered.last));
+  expected = expected.intersection(output.history);
   if (micros < kWholeShare * static_cast<double>(expected.last - expected.first + 1))
     context_.read_set.warn(Warning::Code::incomplete,
-                           "A formula has a value for only a part of some buckets, because a field "
-                           "lacks readings. They begin at",
+                           "A formula counts only a part of some periods, because one of its "
+                           "fields has no readings for the rest. These periods begin at",
                            utc_second_text(expected.first));
 }
 

@@ -31,6 +31,7 @@ class Evaluation : public query::ComputedCursor {
     const Pair* pair;
     TimeSpan bucket = {}, covered = {};  // see cover()
     double covered_micros = 0;
+    TimeSpan history = kAllTimes;  // it needs no value before and after that
   };
   // Some series that are read together.
   struct Job {

@@ -223,6 +223,10 @@ class PeriodEvaluation final : public Evaluation {
 
   void compute(Output& output) override {
     const Pair& pair = *output.pair;
+    output.history = {};
+    for (std::size_t i = 0; i < flows_.size(); ++i) {
+      if (!is_level(i)) output.history.extend(flows_[i][pair.members[i]].times);
+    }
     std::vector<std::span<const Track::Sample>> rest(tracks_.size());
     std::vector<double> levels(tracks_.size(), kNoValue);
     for (std::size_t i = 0; i < rest.size(); ++i) rest[i] = tracks_[i][pair.members[i]].samples;
