@@ -136,8 +136,14 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
                     .scope = row.text("scope"),
                     .requested_by = row.text("requested_by"),
                     .is_change = true};
-  if (name == "fleet_settings") {
-    if (out.scope == fleet::kDefaultRulesScope || out.scope == series::kFormulaScope) return out;
+  if (name == "fleet_settings" && out.scope == series::kFormulaScope) {
+    out.kind = "formula";
+    out.action = row.deleted ? "removed" : "added";
+    out.scope = "";
+    out.subject = row.text("key");
+    out.detail = row.text("value");
+  } else if (name == "fleet_settings") {
+    if (out.scope == fleet::kDefaultRulesScope) return out;
     const bool removes = row.deleted || (row.has("value") && row.cells.at("value").is_null());
     out.kind = "setting";
     out.action = removes || (!row.has("value") && row.has("time")) ? "removed" : "set";
@@ -186,9 +192,34 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
   return out;
 }
 
-TimelineEntry entry_of_change(const tables::Table& changed, const tables::Author& author,
-                              const tables::Change& change, const tables::Change::Part& part,
-                              const tables::Change::Row& row) {
+// People save a formula and then its name and unit, which is one change to them. So the metadata
+// that follows a formula at once only names its entry. A formula's state has the time of its last
+// change, and its name, which is empty once it is removed. A start reads older changes again.
+void follow_formulas(TimelineStore& store, const WrittenRow& row, TimelineEntry& entry) {
+  constexpr UtcMicros kAtOnce = 10'000'000;
+  const bool is_formula = entry.kind == "formula";
+  if (!is_formula && entry.kind != "metadata") return;
+  const std::string key = "formula " + (is_formula ? entry.subject : row.text("stream"));
+  const auto found = store.states().find(key);
+  const auto last = found == store.states().end() ? TimelineStore::State() : found->second;
+  if (is_formula) {
+    if (!last.text.empty()) entry.subject = last.text;
+    if (!last.text.empty() && !row.deleted) entry.action = "changed";
+    if (entry.time > last.number) store.set(key, {entry.time, row.deleted ? "" : entry.subject});
+  } else if (last.number != 0 && entry.scope.empty() &&
+             entry.subject == row.text("stream") + ".value") {
+    const bool belongs = entry.time < last.number + kAtOnce;
+    if (belongs) entry.kind = "";
+    if (entry.time < last.number || last.text.empty() || row.text("label").empty()) return;
+    store.set(key, {last.number, row.text("label")});
+    // After a failure, the entry keeps its former name, and the next save() reports the error.
+    if (belongs) (void)store.set_subject("formula", last.number, row.text("label"));
+  }
+}
+
+TimelineEntry entry_of_change(TimelineStore& store, const tables::Table& changed,
+                              const tables::Author& author, const tables::Change& change,
+                              const tables::Change::Part& part, const tables::Change::Row& row) {
   WrittenRow written{{}, row.generation % 2 == 0, change.time};
   for (std::size_t i = 0; i < row.key.size(); ++i)
     written.cells[changed.definition.key[i].name] = row.key[i];
@@ -207,6 +238,7 @@ TimelineEntry entry_of_change(const tables::Table& changed, const tables::Author
     stamp = tables::stamp_of(changed.definition, author.rank(), change.time, row);
   }
   TimelineEntry entry = entry_of_row(changed.name, written);
+  follow_formulas(store, written, entry);
   const Bytes key = tables::encode_key(row.key);
   entry.identity = changed.name + " " + std::string(key.begin(), key.end()) + " " +
                    std::to_string(row.generation) + " " + std::to_string(stamp);
@@ -252,7 +284,7 @@ Result<void> ChangeRecorder::read_log(const series::FollowedLog& log,
       if (changed == nullptr || row.key.size() != changed->definition.key.size() ||
           !tables::may_write(changed->definition, author, log.log.node, row.key).ok())
         continue;
-      TimelineEntry entry = entry_of_change(*changed, author, change, part, row);
+      TimelineEntry entry = entry_of_change(store_, *changed, author, change, part, row);
       if (!entry.kind.empty() && entry.requested_by.empty())
         entry.requested_by = tables::RecentAuthors::of_process().user_of(
             [&](const auto& write) { return write.time == entry.time; });

@@ -35,9 +35,10 @@ Result<TimelineStore::Filter> filter_of(const http::Request& request) {
   if (filter.limit < 1 || filter.limit > kTimelineRowsMax)
     return {Errc::invalid_argument, "limit must be between 1 and 1000"};
   constexpr std::string_view kKinds[] = {
-      "setting",   "rule",   "silence",     "metadata",   "command",    "rollout",    "update",
-      "alert",     "device", "replacement", "correction", "revocation", "problem",    "program",
-      "retention", "label",  "member",      "user",       "token",      "join_token", "channel"};
+      "setting", "rule",       "silence",   "metadata",    "command",    "rollout",
+      "update",  "alert",      "device",    "replacement", "correction", "revocation",
+      "problem", "program",    "retention", "label",       "member",     "user",
+      "token",   "join_token", "channel",   "formula"};
   for (const auto& [name, value] : request.query) {
     if (name != "kind") continue;
     if (std::ranges::count(kKinds, value) == 0)

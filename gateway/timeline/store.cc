@@ -131,6 +131,17 @@ ON CONFLICT(identity) DO UPDATE SET requested_by = excluded.requested_by WHERE r
   return {};
 }
 
+Result<void> TimelineStore::set_subject(const std::string& kind, UtcMicros time,
+                                        std::string subject) {
+  cut_long_text(subject);
+  DUNLIN_TRY(save());
+  const std::lock_guard lock(mutex_);
+  if (!db_) return {Errc::closed, "the timeline is not open"};
+  DUNLIN_TRY(
+      db_->run("UPDATE entries SET subject = ? WHERE kind = ? AND time = ?", subject, kind, time));
+  return {};
+}
+
 void TimelineStore::set(const std::string& key, State state) {
   cut_long_text(state.text);
   const auto [place, is_new] = states_.try_emplace(key);

@@ -69,6 +69,8 @@ class TimelineStore {
 
   // Writes an entry at once. If the store has one with the same identity, adds the missing user.
   Result<void> insert(TimelineEntry entry);
+  // Saves, and then gives the entry of this kind and time another subject.
+  Result<void> set_subject(const std::string& kind, UtcMicros time, std::string subject);
   // Returns the newest entries that match. `truncated` says that older ones exist.
   Result<SqlResult> list(const Filter& filter);
 

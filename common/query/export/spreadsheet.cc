@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include "common/base/text/text.h"
+#include "common/base/text/units.h"
 #include "common/core/log/points.h"
 #include "common/query/computed.h"
 #include "common/query/declared_names.h"
@@ -105,6 +106,30 @@ std::string unit_of(const std::string& unit, const std::string& aggregate) {
   // A bare "h" would pass an amount of something unknown off as a length of time.
   if (aggregate != "integral" || symbol.empty()) return symbol;
   return symbol + (symbol.ends_with('W') || symbol.ends_with('A') ? "h" : "·h");
+}
+
+// Turns a period such as "300000ms" or "1mo" into "5 minutes" or "1 month".
+std::string period_in_words(const std::string& every) {
+  for (const auto& [suffix, name] : {std::pair{"mo", "month"}, {"y", "year"}}) {
+    const auto number = number_from<int>(every.substr(0, every.rfind(suffix)));
+    if (number) return count_of(*number, name);
+  }
+  const std::int64_t micros = parse_duration(every).value_or(Duration()).count();
+  constexpr std::pair<std::int64_t, const char*> kLengths[] = {
+      {604'800'000'000, "week"}, {86'400'000'000, "day"}, {3'600'000'000, "hour"},
+      {60'000'000, "minute"},    {1'000'000, "second"},   {1000, "millisecond"}};
+  for (const auto& [length, name] : kLengths) {
+    if (micros > 0 && micros % length == 0) return count_of(micros / length, name);
+  }
+  return every;
+}
+
+// Says what a column's values are, such as "mean of 5 minutes".
+std::string meaning_of(const SheetColumn& column, bool with_period) {
+  if (column.aggregate == "last" && column.every == "1ms") return "";  // the readings themselves
+  std::string words = column.aggregate;
+  std::ranges::replace(words, '_', ' ');
+  return with_period ? words + " of " + period_in_words(column.every) : words;
 }
 
 class WideExport {
@@ -212,6 +237,7 @@ class WideExport {
                   named.is_auto() ? plain_text(row.back()) : named.type->name,
                   every,
                   {}};
+        if (named.is_auto() && column.aggregate == "time_mean") column.aggregate = "mean";
         DUNLIN_ASSIGN(column.tags, tags_from_json(key[1]));
       }
       for (const std::size_t extreme : {Of::values + 1, Of::values + 2}) {
@@ -272,8 +298,7 @@ class WideExport {
           if (key != kDatabaseTag || databases)
             sensor.push_back((key == kDatabaseTag ? "database" : key) + "=" + value);
         }
-        Words notes{each.unit,
-                    aggregates ? each.aggregate + (periods ? " of " + each.every : "") : ""};
+        Words notes{each.unit, aggregates ? meaning_of(each, periods) : ""};
         std::erase(sensor, "");
         std::erase(notes, "");
         all[i] = joined(sensor, " ") + (sensor.empty() ? "" : ": ") + each.quantity +

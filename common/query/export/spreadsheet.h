@@ -14,7 +14,8 @@ struct Spreadsheet {
 };
 
 // Removes what arithmetic on doubles adds to a number, so that 8.200000000000003 becomes 8.2.
-// Numbers of up to 12 digits stay as they are, and so do all from a billion on.
+// Numbers of up to 12 digits stay as they are, and so do all from a billion on. The console's
+// withoutNoise() must round alike, or a page would differ from its download.
 double without_noise(double number);
 
 // Reads the members `delimiter` and `decimal`. May throw json::exception.
