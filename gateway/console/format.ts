@@ -11,11 +11,12 @@ export function number(value: number) {
   return (size < 1e5 ? precise : whole).format(value);
 }
 
-// Rounds off the digits that binary arithmetic leaves behind, as in 8.200000000000003. The difference
-// of two meter readings has them from about the eleventh digit on. Shorter numbers stay as they are.
+// Rounds off the digits that binary arithmetic leaves behind, as in 8.200000000000003. This is the
+// gateway's without_noise(), digit for digit, so that a page and its download agree.
 export function withoutNoise(value: number) {
-  if (Number.isInteger(value) || !isFinite(value) || +value.toPrecision(13) === value) return value;
-  return +value.toPrecision(Math.max(10, Math.floor(Math.log10(Math.abs(value))) + 4));
+  const rounded = (digits: number) => +value.toPrecision(digits);
+  if (!(Math.abs(value) < 1e9) || rounded(12) === value) return value;
+  return rounded(rounded(7) === rounded(11) ? 7 : 13);
 }
 
 // Does the same for the numbers in a node's text.

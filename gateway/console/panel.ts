@@ -56,6 +56,7 @@ interface Shown {
 // No band can summarise states or directions, so their charts show only the first series.
 const SERIES_SHOWN = new Map([["durations", LINES_MAX], ["circular_mean", COLOURS]]);
 const POINTS_MAX = 300_000;  // of all series of a chart together
+const SELECTIONS_MAX = 50;  // of one chart; an export takes 100
 const ROW_BYTES_MAX = 20e6;  // of the rows of a view
 
 // Earlier panels leave what they have learned here, which saves requests. `lineCounts` has the
@@ -157,6 +158,10 @@ export class Panel {
   private get stacked() {
     const { bars } = this.subject;
     return bars ? bars === "stacked" : addUp(this.lines);
+  }
+
+  private get asBars() {
+    return AS_BARS.includes(this.shown!.aggregate) && (this.stacked || this.lines.length <= COLOURS);
   }
 
   // Loads all points again.
@@ -345,7 +350,12 @@ export class Panel {
     if (this.unknown.length) throw new Error(unknownText(this.unknown[0]));
     const { aggregate, period, bucket, range, selections, overTime } = this.shown!;
     const ofStates = aggregate === "durations";
-    return selections.map(({ stream, fields, nodes, labels, where = [], group = [], byDevice }) => ({
+    const visible = this.lines.filter(line => !this.subject.hide?.includes(line.id));
+    const hides = this.asBars && this.lines.length > 1 && visible.length < this.lines.length;
+    const wanted = hides && visible.length <= SELECTIONS_MAX
+      ? visible.map(({ stream, field, filter }) => ({ ...selections[0], ...filter, stream, fields: [field.name] }))
+      : selections;
+    return wanted.map(({ stream, fields, nodes, labels, where = [], group = [], byDevice }) => ({
       stream, fields, devices: nodes, labels, from: Math.floor(range[0]) * 1000, to: Math.ceil(range[1]) * 1000,
       every: ofStates ? "1ms" : period || `${bucket}ms`,
       tags: Object.fromEntries(where.map(([key]) =>
@@ -369,7 +379,7 @@ export class Panel {
     if (aggregate === "durations") {
       return [timelineDrawing(lines, range, bucket), "A state holds until the next reading."];
     }
-    const { stacked } = this, asBars = AS_BARS.includes(aggregate) && (stacked || lines.length <= COLOURS);
+    const { stacked, asBars } = this;
     const shared = [...group.filter(Boolean).map(keyText), ...(byDevice ? ["device"] : [])].join(" and ");
     const about = this.aggregates.get(aggregate || "mean");
     const label = about?.title.toLowerCase() ?? aggregate;

@@ -40,6 +40,15 @@ async function pointAt(page, share) {
   await page.mouse.move(x + share * width, y + 60);
 }
 
+async function namesItsSensor(page, explore) {
+  await explore(`stream=pump&${DAYS}`);
+  await shows(page, '.legend li', /^pump/);
+  await click(page, 'Delete values');
+  await click(page, 'Preview the deletion');
+  await shows(page, 'dialog td:last-child', /^pump(\npump)*$/);
+  await click(page.locator('dialog'), 'Cancel');
+}
+
 async function stacks(page, explore) {
   await explore(`stream=use&${DAYS}`);
   const parts = [['heating', 21.1], ['kitchen', 2.1], ['solar', -7]];
@@ -54,6 +63,8 @@ async function stacks(page, explore) {
 
   await page.getByRole('switch', { name: 'solar' }).click();
   await shows(page, '.legend li:not(.off)', kWh(...parts.slice(0, 2), ['Total', 23.2]));
+  assert.deepEqual((await downloadedCsv(page)).slice(0, 2),
+    ['time,heating: kwh (kWh),kitchen: kwh (kWh)', '2025-06-02 00:00:00,8.1,0.1']);
   await click(page, 'Side by side');
   await shows(page, '.legend li', inAll(...parts));
   await page.goBack();
@@ -172,5 +183,5 @@ scenario('charts stack, download, advise and keep their colours', async (fleet, 
   const page = await browser.open(gateway.url, { timezoneId: 'Europe/Berlin' });
   const explore = (query) => page.goto(`${gateway.url}#/explore?${query}`);
   for (const step of [stacks, downloadsDigits, downloadsNothing, waitsForItsChart, advisesItsControls,
-    keepsColours]) await step(page, explore, gateway);
+    namesItsSensor, keepsColours]) await step(page, explore, gateway);
 }, { alone: true });

@@ -158,6 +158,10 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   await click(page, 'Undo');
   await shows(page, '#notice span', ['The change is undone.']);
 
+  await page.goto(`${gateway.url}#/events`);
+  await shows(page.locator('.timeline-text', { hasText: /house.load/i, hasNotText: 'rule' }), 'span:first-child',
+    /^\w+ added (the computed value House load)\n\w+ removed \1\n\w+ changed \1\n\w+ added \1$/);
+
   await page.goto(`${gateway.url}#/alerts`);
   await shows(page, '.alert-group code', ['house_load.value > 1000']);
   await click(page, 'Edit');

@@ -141,7 +141,8 @@ scenario('counters get bars, states lanes, and many series a band', async (fleet
   await shows(page, '.chart-meaning',
     /bar is the increase of a local day. The total covers .*: 2025-10-24 to 2025-10-28.\nEach point is the mean/);
   const [heading, ...lines] = (await downloadedCsv(page, ',')).map((line) => line.split(';'));
-  assert.match(heading[1], /^energy \(increase of 1d\)$/);
+  assert.equal(heading[1], 'energy (increase of 1 day)');
+  assert.match(heading[2], /^rain_rate \(mean of \d+ (minute|hour)s?\)$/);
   assert.deepEqual(lines.filter((row) => parseFloat(row[1]) > 0).map((row) => [row[0].slice(5, 16), row[1]]),
     [['10-24 00:00', '24'], ['10-25 00:00', '24'], ['10-26 00:00', '25'], ['10-27 00:00', '24']]);
   const { x, y } = await at(page, 0.55, 0.5);

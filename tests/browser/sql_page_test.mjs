@@ -85,6 +85,9 @@ scenario('SQL and Tables show plain errors and numbers', async (fleet, browser) 
   const page = await browser.open(`${gateway.url}#/sql`, BERLIN);
   await run(page, 'SELECT kg, 0.1 + 0.2, 1700000000.125, 9007199254740993 FROM stock');
   await shows(page, 'main td', ['8.2', '0.3', '1700000000.125', '9007199254740993']);
+  await run(page, 'SELECT kg, 1 / 3.0, 52.52000812345678, 1234567.1 - 1234000.05 FROM stock');
+  await shows(page, 'main td', /^8.2\n0.3+\n/);
+  assert.equal((await downloadedCsv(page))[1], (await page.locator('main td').allTextContents()).join());
   await refuses(page, 'SELECT kg FORM stock', 'The SQL has a mistake at "stock", after "SELECT kg FORM".');
   await refuses(page, 'SELECT * FROM stok', 'There is no table called stok.');
   await refuses(page, 'UPDATE stock SET mass = 1', 'There is no column called mass.');

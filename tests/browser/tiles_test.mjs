@@ -117,6 +117,32 @@ scenario('a tile shows the last value of its chart, its course and its change', 
   await shows(tileOf(page, 'Rain'), 'b, .tile-when', ['4 mm', 'today']);
 }, { alone: true });
 
+scenario('each panel of a wall stays readable on any screen', async (fleet, browser) => {
+  const gateway = await furnish(fleet);
+  await gateway.write([2, 7].flatMap((rooms) =>
+    Array.from({ length: rooms }, (_, n) => `rooms${rooms},room=r${n} t=2${n} ${NOW}`)));
+  const panels = [['value', 'meter&field=energy'], ['value', 'rooms2&field=t'], ['chart', 'door&field=state'],
+    ['chart', 'meter&field=energy'], ['chart', 'air&field=t'], ['value', 'rooms7&field=t']];
+  await pinAll(gateway, 'Wall', [...panels, ...panels].map(([kind, query]) => [kind, '', `stream=${query}`]));
+  const page = await browser.open(`${gateway.url}#/dashboards?name=Wall&wall`, { timezoneId });
+  await page.locator('.changes li').first().waitFor();
+  for (const [width, height] of [[1440, 900], [800, 480], [390, 844]]) {
+    await page.setViewportSize({ width, height });
+    await eventually(async () => assert.deepEqual(await page.locator('.dashboard').evaluate((grid) => {
+      const all = (selector) => [...grid.querySelectorAll(selector)];
+      const isCut = (each) => each.getBoundingClientRect().bottom >
+        each.closest('.pinned-values, .card').getBoundingClientRect().bottom + 1;
+      return {
+        values: all('.pinned-values b').length,
+        cut: all('.pinned-values b, .tile-change, .legend, .area').filter(isCut).length,
+        plots: all('.area').filter((each) => each.clientHeight >= 60).length,
+        fonts: new Set(all('.several').map((each) => getComputedStyle(each).fontSize)).size,
+      };
+    }), { values: 20, cut: 0, plots: 6, fonts: 1 }));
+    await isAccessible(page);
+  }
+}, { alone: true });
+
 scenario('a suggested title follows a rename, which can be undone', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await gateway.write([`air,sensor=a1 t=4 ${Date.now()}`]);

@@ -2,8 +2,9 @@
 import { Field, Value, anySql, quoted, send, streams } from "../api";
 import { ask, field, notify } from "../dialog";
 import { h, muted, table, update } from "../dom";
-import { nameOf } from "../fleet";
+import { isAlone, nameOf } from "../fleet";
 import { count, moment, number } from "../format";
+import { sensorLabel } from "../metadata";
 import { Condition, parseTags } from "../tags";
 import "./corrections.css";
 
@@ -79,9 +80,10 @@ async function examplesOf({ stream, field, nodes = [], tags = [], from, to, low,
     conditions.flatMap(([, ...params]) => params));
   return table("Some of these values", ["Time", "Value", "Sensor"],
     rows.sort((a, b) => a[0] - b[0]).map(([time, value, node, json]) => {
-      const { _db, ...named } = parseTags(json);
+      const all = parseTags(json), { _db, ...named } = all;
+      const sensor = sensorLabel(stream, node, all) || Object.values(named).join(", ") || stream;
       return [moment(time / 1000), typeof value === "number" ? number(value) : String(value),
-        Object.values(named).join(", ") || nameOf(node)];
+        isAlone() ? sensor : `${sensor} on ${nameOf(node)}`];
     }));
 }
 

@@ -57,11 +57,11 @@ export function arrange(sizes: Size[], columns: number) {
 }
 
 // Fills a screen that is `ratio` times as wide as high, with panels that come closest to 5 by 3.
-export function arrangeOnWall(sizes: Size[], ratio: number) {
+export function arrangeOnWall(sizes: Size[], ratio: number, columnsMax: number) {
   const misfit = (places: Place[]) => {
     const height = Math.max(...places.map(({ row, rows }) => row + rows));
     return places.reduce((sum, { width, rows }) => sum + Math.log(ratio * width * height / rows * 3 / 5) ** 2, 0);
   };
-  return Array.from({ length: 16 }, (_, index) => arrange(sizes, index + 1))
+  return Array.from({ length: columnsMax }, (_, index) => arrange(sizes, index + 1))
     .reduce((best, each) => (misfit(each) < misfit(best) ? each : best));
 }

@@ -16,6 +16,7 @@ import "./dashboards.css";
 
 const PANELS_SHOWN = 48;
 const COLUMN_WIDTH_MIN = 225;  // in pixels, with the gap; phones get two narrower columns
+const WALL_COLUMN_WIDTH_MIN = 145;
 
 // Returns whether a label can select the devices of a panel. A query decides for itself, and so
 // does a panel that names devices or labels.
@@ -103,8 +104,9 @@ export function dashboards(page: Page) {
   }
 
   function place(shown: Cell[], sizes: Size[]) {
-    const columns = Math.min(5, Math.max(2, Math.floor(grid.clientWidth / COLUMN_WIDTH_MIN)));
-    const places = wall ? arrangeOnWall(sizes, innerWidth / innerHeight) : arrange(sizes, columns);
+    const columns = Math.max(2, Math.floor(grid.clientWidth / (wall ? WALL_COLUMN_WIDTH_MIN : COLUMN_WIDTH_MIN)));
+    const places = wall ? arrangeOnWall(sizes, innerWidth / innerHeight, columns)
+      : arrange(sizes, Math.min(5, columns));
     places.forEach(({ row, rows, left, width }, index) => Object.assign(shown[index].element.style,
       { gridRow: `${row + 1} / span ${rows}`, marginLeft: `${100 * left}%`, width: `${100 * width}%` }));
   }
@@ -148,7 +150,7 @@ export function dashboards(page: Page) {
       (kind.startsWith("sql") ? usesRange(query)
         : kind === "chart" && !new URLSearchParams(query).has("span"));
     update(times, own.some(follows) && window.controls());
-    update(actions, wall ? [h("time", {}, moment(now()).slice(0, -3)), button("Leave", () => setWall(false))]
+    update(actions, wall ? [h("time", { class: "wall-clock" }, moment(now()).slice(0, -3)), button("Leave", () => setWall(false))]
       : own.length > 0 && [
         editing && button("Rename or delete", () => editDashboard(name, all)),
         session.may_write && toggle("Arrange", editing, () => {

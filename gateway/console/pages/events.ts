@@ -7,6 +7,7 @@ import { isAlone, members, nameOf } from "../fleet";
 import { SECOND, count, number } from "../format";
 import { loadMetadata } from "../metadata";
 import { Page } from "../page";
+import { withViews } from "../views";
 import "./events.css";
 import { evidence } from "./evidence";
 import { Entry, detailOf, timeline } from "./timeline";
@@ -21,6 +22,7 @@ const FILTERS: [name: string, label: string, kinds: string[]][] = [
   ["access", "Access", ["user", "token", "join_token"]],
   ["settings", "Settings", ["setting"]],
   ["rules", "Rules and silences", ["rule", "silence", "channel"]],
+  ["formulas", "Computed values", ["formula"]],
   ["commands", "Commands", ["command"]],
   ["updates", "Rollouts", ["rollout", "update"]],
   ["corrections", "Corrections", ["correction"]],
@@ -117,7 +119,7 @@ export function events(page: Page) {
       corrections = records(await request<Rows>("GET", "v1/corrections"));
     }
     const [streams] = found.some(entry => entry.kind === "metadata")
-      ? await Promise.all([catalog(), loadMetadata()]) : [];
+      ? await Promise.all([withViews(catalog()), loadMetadata()]) : [];
     entries = found;
     const undoable =
       new Set(corrections.filter(each => ["active", "broken"].includes(each.state)).map(each => each.id));

@@ -22,6 +22,7 @@ const ICONS = new Map([
   ["metadata", "M4 4h8l9 9-8 8-9-9zM8 8v.1"],
   ["setting", "M4 7h8M16 7h4M4 17h4M12 17h8M14 4v6M10 14v6"],
   ["rule", "M4 20l1-5L16 4l4 4L9 19z"],
+  ["formula", "M18 7V4H6l7 8-7 8h12v-3"],
   ["silence", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM4 3l16 18"],
   ["alert", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM10 21h4"],
   ["channel", "M3 6h18v12H3zM3 6l9 7 9-7"],
@@ -68,6 +69,7 @@ function described({ subject, scope, node }: Entry, streams?: Catalog) {
   const sensor = sensorLabel(stream, device, tags) || (values ? `${stream} (${values})` : stream);
   const field = streams?.get(stream)?.find(each => each.name === name);
   const label = field ? fieldLabel(describe(stream, device, tags, field)) : name;
+  if (field?.computed && field.label) return { name: h("b", {}, label) };
   return { name: [label && [h("b", {}, label), " of "], h("b", {}, sensor)],
     step: step ? parseInt(step.split("/")[1]) / 1000 : undefined };
 }
@@ -160,6 +162,7 @@ function sentence(entry: Entry, streams?: Catalog, many?: string): Child {
     case "program started": return ["Dunlin started on ", device];
     case "program reloaded": return ["Dunlin reloaded its configuration on ", device];
   }
+  if (kind === "formula") return [user, ` ${action} the computed value `, h("b", {}, subject)];
   if (kind === "channel") return [user, ` ${action} the channel `, h("b", {}, subject)];
   if (kind === "user") return [user, ` ${action} the user `, h("b", {}, subject)];
   if (kind === "token") return [user, ` ${action} the token `, h("b", {}, subject)];
