@@ -969,6 +969,7 @@ paths:
                 scope: {type: string}
                 notify: {type: string, description: "Channels, separated by commas, or * for the default channels."}
                 switch: {type: string}
+                timezone: {type: string, description: For hours and buckets that name no zone.}
                 expected: {$ref: "#/components/schemas/Expected"}
             example: {condition: freezer.temperature > -15 for 10m, scope: fleet}
       responses: *object
@@ -1067,6 +1068,7 @@ paths:
       parameters:
         - {name: condition, in: query, schema: {type: string}, example: "* missing for 1h"}
         - {name: rule, in: query, description: Replaces `condition`., schema: {type: string}}
+        - {name: timezone, in: query, description: For hours and buckets that name no zone., schema: {type: string}}
         - {name: device, in: query, schema: {type: string}}
         - {name: from, in: query, schema: {type: string}}
         - {name: to, in: query, schema: {type: string}}

@@ -85,7 +85,7 @@ Feature rules_feature(config::Table& root) {
         PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(context));
         context.route("GET", "/v1/episodes", Permission::read,
                       std::bind_front(&PastEpisodes::answer, &past),
-                      {"condition", "rule", "device", "from", "to"});
+                      {"condition", "rule", "device", "from", "to", "timezone"});
         return {};
       },
       .serve =

@@ -206,7 +206,8 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
     DUNLIN_ASSIGN(rule, stored_rule(controller_, *name));
     reader.run_saved_sql();
   } else {
-    DUNLIN_ASSIGN(rule.condition, rules::condition_to_save(reader, rule.condition));
+    const std::string zone = request.parameter("timezone").value_or("");
+    DUNLIN_ASSIGN(rule.condition, rules::condition_to_save(reader, rule.condition, zone));
   }
   Wording wording(log_file_in(data_dir_), alone_);
   DUNLIN_TRY(wording.read_metadata());

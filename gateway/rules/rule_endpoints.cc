@@ -66,12 +66,13 @@ Result<json> put_rule(const Context& context, const PlanWriter& plan,
                                body.get<std::string>("switch", "")},
                               body.scope(),
                               body.get<std::string>("notify", "")};
+  const auto zone = body.get<std::string>("timezone", "");
   const api::Precondition expected(body);
   body.require(api::is_name_in_plan(row.rule.name),
                "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
-  DUNLIN_ASSIGN(row.rule.condition, rules::condition_to_save(reader, row.rule.condition));
+  DUNLIN_ASSIGN(row.rule.condition, rules::condition_to_save(reader, row.rule.condition, zone));
   if (rules::is_query(row.rule.condition)) DUNLIN_TRY(check_query_rule(reader, row));
   const Result<rules::Condition> plain = rules::Condition::parse(row.rule.condition);
   if (plain.ok() && plain->has_limits() && !row.rule.output.empty())

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/query/computed.h"
+#include "common/query/sql/default_zone.h"
 #include "common/query/sql/statement.h"
 #include "common/query/views.h"
 #include "gateway/formulas/condition.h"
@@ -16,11 +17,11 @@ using formulas::Formula;
 using formulas::Origin;
 using formulas::refusal;
 
-// Appends this machine's zone to hours without one, so that all nodes read them alike.
+// Appends the zone to hours without one, so that all nodes read them alike.
 Result<std::string> with_zone(const std::string& text,
-                              const std::optional<expression::Hours>& hours) {
+                              const std::optional<expression::Hours>& hours,
+                              const std::string& zone) {
   if (!hours || hours->names_zone) return text;
-  const std::string zone = local_zone_name();
   for (std::size_t at = text.size(); !zone.empty() && at != 0 && at != text.npos;
        at = text.rfind(' ', at - 1)) {
     const std::string made = text.substr(0, at) + " in " + zone + text.substr(at);
@@ -136,11 +137,16 @@ Result<std::vector<std::string>> result_columns(query::Reader& reader,
   return std::move(empty.columns);
 }
 
-Result<std::string> condition_to_save(query::Reader& reader, const std::string& given) {
+Result<std::string> condition_to_save(query::Reader& reader, const std::string& given,
+                                      const std::string& zone) {
   const std::string brief = in_stored_spelling(given);
   const std::optional<std::string> marked = formula_in(brief);
-  if (is_query(brief) && !marked) return checked_query(reader, brief);
-  DUNLIN_ASSIGN(const std::string text, with_zone(marked.value_or(brief), hours_of(brief)));
+  if (is_query(brief) && !marked) {
+    DUNLIN_ASSIGN(const std::string zoned, query::with_default_zone(brief, {}, zone));
+    return checked_query(reader, zoned);
+  }
+  DUNLIN_ASSIGN(const std::string text, with_zone(marked.value_or(brief), hours_of(brief),
+                                                  zone.empty() ? local_zone_name() : zone));
   const Result<Formula> formula = formulas::parse_with(reader, text);
   if (marked) return checked_formula(reader, text, formula);
   if (query::kind_of_statement(text) != query::StatementKind::reads && !Condition::parse(text).ok())

@@ -11,9 +11,11 @@
 namespace dunlin::rules {
 
 // Checks the condition of a new rule, and returns the text for the table. A query must compile,
-// unless it names a table or stream that does not exist yet. Hours without a zone get that of this
-// machine. Errors are `invalid_argument` with advice, and those of the reader.
-Result<std::string> condition_to_save(query::Reader& reader, const std::string& given);
+// unless it names a table or stream that does not exist yet. Hours and buckets without a zone get
+// `zone`. If that is "", hours get the zone of this machine. Errors are `invalid_argument` with
+// advice, and those of the reader.
+Result<std::string> condition_to_save(query::Reader& reader, const std::string& given,
+                                      const std::string& zone);
 
 // The other functions take such a text.
 

@@ -7,7 +7,7 @@ import { ask, field, hyphenate, notify, select } from "../dialog";
 import { button, h, muted } from "../dom";
 import { byName, isAlone, members, nameOf } from "../fleet";
 import { count } from "../format";
-import { formulaIn, isQuery } from "../formula";
+import { formulaIn, isQuery, localZone } from "../formula";
 import { loadMetadata } from "../metadata";
 import { Condition } from "../tags";
 import { withViews } from "../views";
@@ -139,6 +139,8 @@ async function openEditor(given: Suggestion) {
   });
   const preview = new RulePreview(3);
   let suggested = "", tested = "", refreshes = 0;
+  // Hours and days without a zone are the user's, but an unchanged query keeps its meaning.
+  const inZone = (text: string) => ({ condition: text, timezone: text === sql?.trim() ? "" : localZone() });
 
   // Returns the condition to save, or rejects with a message for the user.
   async function condition() {
@@ -161,8 +163,7 @@ async function openEditor(given: Suggestion) {
     if (mine !== refreshes || tested === `${scope.value} ${text}`) return;
     tested = `${scope.value} ${text}`;
     if (text instanceof Error) return preview.explain(sentence(text.message), text instanceof Refusal);
-    preview.show({ condition: text },
-      scope.value === "fleet" ? undefined : nodesIn.get(scope.value) ?? []);
+    preview.show(inZone(text), scope.value === "fleet" ? undefined : nodesIn.get(scope.value) ?? []);
   }
 
   async function submit() {
@@ -172,7 +173,7 @@ async function openEditor(given: Suggestion) {
       // The form has no control for the output.
       const rule = { scope: scope.value, notify: ticked, switch: (expected ?? edited)?.switch ?? "" };
       const answer = await send<{ condition: string }>("PUT", pathOf(saved),
-        { ...rule, condition: text, expected });
+        { ...rule, ...inZone(text), expected });
       const undo = { ...expected, expected: { ...rule, condition: answer.condition } };
       notify(["The rule ", h("a", { href: `#/alerts?rule=${saved}` }, saved), " is saved."],
         () => send(expected ? "PUT" : "DELETE", pathOf(saved), undo));

@@ -10,7 +10,7 @@ interface Episode {
   time: number; state: string; summary: string; seconds: number | null; node: string; tags: string;
 }
 
-type Tested = { condition: string; rule?: string };
+type Tested = { condition: string; rule?: string; timezone?: string };
 
 const SPAN = 30 * DAY, SLOTS = 180;
 
@@ -100,8 +100,8 @@ export class RulePreview {
 
   private async run(tested: Tested, nodes?: string[]) {
     this.test = new AbortController();
-    const { signal } = this.test, { condition, rule } = tested;
-    const query = new URLSearchParams(rule ? { rule } : { condition });
+    const { signal } = this.test, { condition, rule, timezone = "" } = tested;
+    const query = new URLSearchParams(rule ? { rule } : { condition, timezone });
     if (nodes?.length === 1) query.set("device", nameOf(nodes[0]));
     let result: Child;
     try {
