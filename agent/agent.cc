@@ -16,6 +16,7 @@
 #include "agent/manage/settings.h"
 #include "agent/manage/updates.h"
 #include "agent/rules/rules.h"
+#include "common/base/data_files.h"
 #include "common/base/problems/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/time/wall_clock.h"
@@ -25,6 +26,8 @@
 #include "common/inputs/sources/token_writes.h"
 #include "common/inputs/trial/trial.h"
 #include "common/node/node.h"
+#include "common/security/private_file.h"
+#include "common/storage/tables_off.h"
 #include "common/tables/service/table_service.h"
 
 namespace dunlin::agent {
@@ -49,6 +52,13 @@ void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler&
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
 }
 
+void mark_tables_as_off(const std::string& data_dir) {
+  const std::string file = tables_file_in(data_dir);
+  if (::access(file.c_str(), F_OK) != 0 || storage::tables_are_off(file)) return;
+  const Result<void> marked = security::write_private_file(storage::off_mark_of(file), "");
+  if (!marked.ok()) telemetry::error("tables_not_marked", {{"error", marked.error().message()}});
+}
+
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
 // stops, or when the device must open its database anew.
 Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_reports,
@@ -60,6 +70,8 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   std::unique_ptr<SharedTables> tables;
   if (config.database.tables)
     tables = tables::TableService::start(device.node(), config.database.data_dir);
+  else
+    mark_tables_as_off(config.database.data_dir);
   feature::Context context({device.node(), config, database.path(), tables.get(), &database});
   schema_reports.attach(context);
   attach_inputs(context, device.node(), device.sampler(), session.get_token());

@@ -54,6 +54,7 @@
 #include "common/storage/sandbox/heap_watch.h"
 #include "common/storage/sandbox/sandbox.h"
 #include "common/storage/sandbox/views.h"
+#include "common/storage/tables_off.h"
 
 namespace dunlin::query {
 
@@ -659,7 +660,9 @@ Result<Table> Reader::Impl::prepare_and_execute(const std::string& sql,
 // tables.db both have a table of some name, the unqualified name means the one in log.db.
 void Reader::Impl::attach_tables() {
   struct stat info{};
-  const ino_t inode = ::stat(tables_path.c_str(), &info) == 0 ? info.st_ino : 0;
+  const bool usable =
+      ::stat(tables_path.c_str(), &info) == 0 && !storage::tables_are_off(tables_path);
+  const ino_t inode = usable ? info.st_ino : 0;
   if (inode == tables_inode) return;
 
   // Statements and versions of the old file say nothing about the new one.

@@ -5,6 +5,7 @@
 #include <cstdlib>
 
 #include "common/core/codec/cbor.h"
+#include "common/storage/tables_off.h"
 #include "common/tables/value.h"
 
 namespace dunlin::tables {
@@ -60,7 +61,7 @@ Result<void> ChangeReader::open() {
   const ino_t now = ::stat(path_.c_str(), &info) == 0 ? info.st_ino : 0;
   if (db_ && now == file_) return {};
   db_.reset();
-  if (!storage::database_exists(path_))
+  if (!storage::database_exists(path_) || storage::tables_are_off(path_))
     return {Errc::not_found, "this node has no tables (" + path_ + ")"};
   DUNLIN_ASSIGN(db_, storage::Connection::open(path_, SQLITE_OPEN_READONLY));
   file_ = now;

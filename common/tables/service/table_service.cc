@@ -7,6 +7,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/http/message.h"
 #include "common/query/sql/statement.h"
+#include "common/storage/tables_off.h"
 #include "common/tables/service/recent_authors.h"
 
 namespace dunlin::tables {
@@ -40,6 +41,7 @@ void note_author(Tables& tables, const Sql& sql, const Written& written, UtcMicr
 std::unique_ptr<TableService> TableService::start(node::ChangeLog& log, const std::string& data_dir,
                                                   const StartAgreement& agreement,
                                                   OnEvent observer) {
+  ::unlink(storage::off_mark_of(tables_file_in(data_dir)).c_str());
   std::unique_ptr<TableService> service(new TableService(log, data_dir, std::move(observer)));
   const auto run_step = [s = service.get()](TableStep step) -> Result<Written> {
     DUNLIN_ASSIGN(const Outcome outcome, s->submit(std::move(step), false));
