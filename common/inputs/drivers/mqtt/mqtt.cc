@@ -626,7 +626,8 @@ class MqttInput final : public Input {
     if (retained && !options_.retained)
       sink.hint(
           "The broker had kept these messages, so they may be old. A new sensor begins with its "
-          "kept values. After that, only new measurements count.");
+          "kept values. A sensor that this device has read before, even through a removed input, "
+          "waits for its next message, so that no measurement counts twice.");
     if (withheld)
       sink.hint(
           "The topics are right, but most brokers give no kept messages to a shared subscription.");
