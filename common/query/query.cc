@@ -1013,8 +1013,7 @@ Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
   };
   DUNLIN_TRY(check_device_names(outline, operands, is_device, &context.read_set, runs_saved_sql));
   DUNLIN_ASSIGN(RewrittenSql rewritten,
-                rewrite_times(outline, operands, &context.read_set, runs_saved_sql,
-                              differs_from_utc(zone) ? zone : ""));
+                rewrite_times(outline, operands, &context.read_set, runs_saved_sql, zone));
   prepared.types = result_types(outline, operands, prepared.columns);
   if (rewritten.has_times) access.beyond_tables = true;  // keeps the statement out of the cache
   if (rewritten.statement.empty() && rewritten.views.empty()) {

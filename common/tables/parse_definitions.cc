@@ -525,6 +525,8 @@ Result<Definitions> parse_drop(const Words& words, const Schema& schema) {
       if (is(words, 1, "index") && index.name == name) drop(table->id, index.id);
     }
   }
+  if (out.empty() && !if_exists && schema.find_view(name) != nullptr)
+    return cannot_merge("the view " + name + " is no " + words[1].text + "; write DROP VIEW");
   if (out.empty() && !if_exists)
     return cannot_merge("there is no " + words[1].text + " called " + name);
   return out;

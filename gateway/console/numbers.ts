@@ -4,6 +4,8 @@ import { h } from "./dom";
 
 // The console itself shows 1840 as "1,840".
 const AMBIGUOUS = /^[-+]?[1-9]\d{0,2},\d{3}$/;
+// Where only whole numbers fit, the point of 12.000 is as likely to separate thousands.
+const AMBIGUOUS_IF_WHOLE = /^[-+]?[1-9]\d{0,2}[.,]\d{3}$/;
 // A separator of thousands is clear only before another decimal sign, as in 1,840.5 or 1.840,5.
 const GROUPED = /^[-+]?[1-9]\d{0,2}([.,])\d{3}(?:\1\d{3})*(?!\1)[.,]\d+$/;
 
@@ -22,10 +24,10 @@ export function numeral(typed: string) {
 }
 
 // Returns a message that names both readings of a text such as "1,840", and "" for any other.
-export function ambiguityOf(typed: string) {
+export function ambiguityOf(typed: string, whole = false) {
   const text = tidy(typed);
-  if (!AMBIGUOUS.test(text)) return "";
-  const [large, small] = ["", "."].map(sign => Number(text.replace(",", sign)));
+  if (!(whole ? AMBIGUOUS_IF_WHOLE : AMBIGUOUS).test(text)) return "";
+  const [large, small] = ["", "."].map(sign => Number(text.replace(/[.,]/, sign)));
   return `“${text}” can mean ${large} or ${small}. Write one of these.`;
 }
 

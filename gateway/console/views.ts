@@ -1,9 +1,9 @@
 // Computed values: formulas, and the shared views with a column `time`. Charts and rules use them
 // like streams.
-import { Field, Kind, Rows, isLimited, records, request } from "./api";
+import { Field, Kind, Rows, isLimited, records, request, sql as run } from "./api";
 import { Catalog } from "./chart_query";
 import { listen } from "./fleet";
-import { DAY } from "./format";
+import { DAY, count } from "./format";
 import { changesMetadata, describe, describedStreams, loadMetadata } from "./metadata";
 
 // A view has `sql`, the query after AS. `columns` has the numeric columns and the tags.
@@ -54,6 +54,21 @@ async function listViews() {
 export function views(anew = false) {
   if (anew || !listed) (listed = listViews()).catch(() => (listed = undefined));
   return listed;
+}
+
+// Says what fails without a view or a formula, or returns "". `name` has only letters, digits and _.
+export async function usersOf(name: string) {
+  // A function or a field may have the same name.
+  const word = RegExp(`(?<!(?<!temp)\\.)\\b${name}\\b(?!\\s*\\()`, "i");
+  const { rows } = await run<string[]>(`SELECT 'rule', ifnull(condition, '') FROM tables.fleet_rules
+    UNION ALL SELECT 'panel', ifnull(query, '') FROM tables.fleet_dashboards`);
+  const others = [...(await views()).values()].filter(each => each.name !== name);
+  const users = [...rows, ...others.map(each => ["computed value", each.sql ?? each.formula!])]
+    .filter(([, text]) => word.test(text)).map(([kind]) => kind);
+  const listed = [...new Set(users)]
+    .map(kind => count(users.filter(each => each === kind).length, kind)).join(", ");
+  return listed && `These use ${name}, and will fail: ${listed}.` +
+    (users.includes("rule") ? " An alert that fires stays until you change or delete its rule." : "");
 }
 
 // Returns what the gateway says about a formula that need not be saved.

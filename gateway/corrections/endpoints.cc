@@ -532,9 +532,11 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables:
     const Result<corrections::Preview> prepared =
         prepare_correction(reader, writer, **std::move(request));
     if (!prepared.ok()) return plan_problem(prepared.error());
-    const Result<std::string> warning =
+    Result<std::string> warning =
         checked_warning(reader, writer, *prepared, write.dry_run || write.confirm);
     if (!warning.ok()) return plan_problem(warning.error());
+    for (const auto& each : corrections::warnings_of_zones(write.sql, write.values, write.zone))
+      *warning += (warning->empty() ? "" : " ") + each.text;
     const Result<MadeCorrection> made = record_correction(writer, *prepared, write.dry_run);
     if (!made.ok()) return plan_problem(made.error());
     const corrections::Preview& preview = made->preview;

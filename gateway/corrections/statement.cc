@@ -11,6 +11,7 @@
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/statement.h"
+#include "common/query/sql/time_rewrite.h"
 #include "gateway/corrections/word_ranges.h"
 
 namespace dunlin::corrections {
@@ -154,6 +155,17 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
   DUNLIN_TRY(is(words, 0, "alter") ? read_rename(plain, words, place + 1, out)
                                    : read_clauses(plain, words, place + 1, out.correction));
   return {std::move(out)};
+}
+
+Warnings warnings_of_zones(const std::string& sql, std::span<const Value> parameters,
+                           const std::string& zone) {
+  const query::SqlOutline outline(query::without_interval_keywords(sql));
+  query::Operands operands(outline, parameters, [](auto, auto, const std::string& name) {
+    return name == "time" ? query::Operand::time_in("") : query::Operand();
+  });
+  series::ReadSet found;
+  (void)query::rewrite_times(outline, operands, &found, false, zone);
+  return found.warnings();
 }
 
 }  // namespace dunlin::corrections

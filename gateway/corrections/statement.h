@@ -13,4 +13,8 @@ namespace dunlin::corrections {
 Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const std::string& sql,
                                                            std::span<const Value> parameters);
 
+// Returns what a query would tell a user in `zone` about the days and times of such a statement.
+Warnings warnings_of_zones(const std::string& sql, std::span<const Value> parameters,
+                           const std::string& zone);
+
 }  // namespace dunlin::corrections

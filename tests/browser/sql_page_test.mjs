@@ -76,6 +76,69 @@ scenario('SQL has the local days of charts, and so have its views, panels and do
   }
 });
 
+scenario('SQL lets no zone and no view surprise its user', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await gateway.write([rain('2026-01-07T13:00Z', 1), rain('2026-01-07T14:00Z', 2), rain('2026-01-08T14:00Z', 4)]);
+  await eventually(async () => assert.deepEqual(await gateway.sql('SELECT count(*) FROM gauge'), [[3]]));
+  const page = await browser.open(`${gateway.url}#/sql`, BERLIN), dialog = page.locator('dialog');
+  const saveAs = async (name, hint) => {
+    await click(page, 'Save as a view');
+    await shows(page, 'dialog', hint);
+    await dialog.getByLabel('Name').fill(name);
+    await click(dialog, 'Save');
+    await shows(page, '#notice', RegExp(`${name} is saved`));
+  };
+
+  for (const verb of ['DELETE FROM gauge', 'UPDATE gauge SET mm = 0']) {
+    await run(page, `${verb} WHERE time BETWEEN '2026-01-07 14:00' AND '2026-01-07 14:30'`);
+    await shows(page, 'dialog', /time >= 2026-01-07 15:00:00 and time <= 2026-01-07 15:30:00/);
+    await shows(page, 'dialog', /in UTC\. For local ones, write time_of\('2026-01-07 14:00', 'Europe\/Berlin'\)/);
+    await click(dialog, 'Cancel');
+  }
+  await run(page, "DELETE FROM gauge WHERE time = time_of('2026-01-07 14:00', 'Europe/Berlin')");
+  await shows(page, 'dialog', /1 reading.*time >= 2026-01-07 14:00:00/s);
+  assert.doesNotMatch(await dialog.textContent(), /UTC/);
+  await click(dialog, 'Cancel');
+
+  // No server of a test has the clocks of the Chatham Islands.
+  const far = await browser.open(`${gateway.url}#/sql`, { timezoneId: 'Pacific/Chatham' });
+  await run(far, "SELECT date(time, 'localtime') FROM gauge");
+  await shows(far, 'main [role=status]', /zone of the server.*datetime\(time, 'Pacific\/Chatham'\)/);
+
+  await run(page, "SELECT date(time, 'Europe/Berlin') AS time, sum(mm) AS mm FROM gauge GROUP BY 1");
+  await saveAs('texts', /write date_trunc\('day', time, 'Europe\/Berlin'\) AS time/);
+  await gateway.sql('DROP VIEW texts; CREATE VIEW texts AS SELECT 7');
+  await click(page, 'Undo');
+  await shows(page, '#notice', /not undone: somebody has changed the view texts/);
+  assert.deepEqual(await gateway.sql('SELECT * FROM texts'), [[7]]);
+  await run(page, "SELECT date_trunc('day', time, 'Europe/Berlin') AS time, sum(mm) AS mm FROM gauge GROUP BY 1");
+  await saveAs('rain', /also work in Explore/);
+  await shows(page, '.names', /Computed values\s*rain/);
+
+  const joined = (rest) => gateway.sql(`SELECT count(*) FROM rain a JOIN ${rest}`);
+  for (const on of ['USING (time)', 'ON a.time = b.time'])
+    await assert.rejects(joined(`gauge('1d') b ${on}`), /give both one zone, as in air\('1d', 'Europe\/Berlin'\)/);
+  for (const rest of ["gauge('1d', 'Europe/Berlin') b USING (time)", "gauge('1d', 'Europe/Paris') b USING (time)",
+    "gauge('1d') b ON date(a.time) = date(b.time)"]) assert.deepEqual(await joined(rest), [[2]]);
+  assert.deepEqual(await joined("gauge('1h') b ON a.time = date_trunc('day', b.time)"), [[3]]);
+  await gateway.sql("CREATE VIEW utc AS SELECT time, mm FROM gauge('1d')");
+  await refuses(page, "SELECT * FROM utc JOIN gauge('1d') USING (time)", 'Buckets in UTC never begin with those in ' +
+    "Europe/Berlin; give both one zone, as in air('1d', 'UTC'), or write date(a.time) = date(b.time).");
+
+  await refuses(page, 'DELETE FROM rain', 'The view rain has no rows of its own; change the data that it reads.');
+  await refuses(page, 'DROP TABLE rain', 'The view rain is no table; write DROP VIEW.');
+  await gateway.sql('CREATE VIEW twice AS SELECT time, 2 * mm AS mm FROM rain');
+  await shows(page, '.names', /twice/);
+  await run(page, 'DROP VIEW rain');
+  await shows(page, 'dialog', /These use rain, and will fail: 1 computed value\./);
+  await click(dialog, 'Cancel');
+
+  await run(page, "SELECT date(time, 'Europe/Berlin') AS day, count(*) * 60 AS run_time FROM gauge GROUP BY 1");
+  await click(page, 'Chart');
+  await eventually(async () =>
+    assert.match(await page.locator('.plot').getAttribute('aria-label'), /run_time: from 60 to 120/));
+});
+
 scenario('SQL and Tables show plain errors and numbers', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await gateway.sql(`CREATE TABLE stock(item TEXT PRIMARY KEY, bin TEXT UNIQUE, kg REAL NOT NULL CHECK(kg >= 0),
@@ -113,16 +176,17 @@ scenario('SQL and Tables show plain errors and numbers', async (fleet, browser) 
     [{ item: 'salt', bin: 'a' }, 'The row [flour] of stock has this bin already.'],
     [{ bin: 'b', kg: '' }, /^(A|The) row .*of stock needs a value for kg\.$/],
     [{ kg: '-1' }, 'The row [salt] of stock must meet the condition kg >= 0.'],
-    [{ kg: '2,5', pieces: '1,5' }, 'The column pieces of stock takes only whole numbers.']]) {
+    [{ kg: '2,5', pieces: '1,5' }, 'The column pieces of stock takes only whole numbers.'],
+    [{ kg: '02,5', pieces: '12.000' }, '“12.000” can mean 12000 or 12. Write one of these.']]) {
     await save(values);
     await shows(page, 'dialog .error', message instanceof RegExp ? message : [message]);
   }
-  await save({ pieces: '2' });
+  await save({ pieces: 'true' });
   await shows(page, '[data-label=kg]', ['8.2', '2.5']);
 
   await click(page, 'Edit flour');
   assert.equal(await page.locator('dialog').getByLabel('kg').inputValue(), '8.2');
   await save({ pieces: '7' });
-  await shows(page, '[data-label=pieces]', ['7', '2']);
+  await shows(page, '[data-label=pieces]', ['7', '1']);
   assert.deepEqual(await gateway.sql("SELECT kg FROM stock WHERE item = 'flour'"), [[stored]]);
 });

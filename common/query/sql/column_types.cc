@@ -4,6 +4,7 @@
 
 #include "common/base/text/text.h"
 #include "common/query/computed.h"
+#include "common/query/sql/default_zone.h"
 #include "common/query/sql/device_check.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/metadata.h"
@@ -146,6 +147,9 @@ std::optional<Operand> time_column(const std::string& table, std::span<const Ope
   time.is_first_time =
       bucket != nullptr &&
       (table == "series" ? bucket->empty() : !is_table_function(table) && *bucket == "all");
+  if (bucket != nullptr && (table == "series" || !is_table_function(table)) &&
+      names_long_buckets(*bucket))
+    time.layout = kLongBucket;
   return time;
 }
 
@@ -184,6 +188,9 @@ class ColumnFinder {
       return is_read ? std::optional(Operand()) : std::nullopt;
     if (auto time = time_column(table, arguments, name)) {
       if (computed != nullptr && time->type.zone.empty()) time->type.zone = computed->zone;
+      if (computed != nullptr && arguments.empty() &&
+          names_long_buckets(computed->traits(context_).value_or(ComputedValue::Traits()).period))
+        time->layout = kLongBucket;
       return time;
     }
     if (!is_function) return of_stream(table, *stream, arguments, name);

@@ -106,11 +106,25 @@ Result<std::string> with_default_zone(std::string sql, std::span<const SqlValue>
   return zoned + outline.sql.substr(copied);
 }
 
-bool differs_from_utc(const std::string& zone) {
+bool zones_differ(const std::string& a, const std::string& b) {
   constexpr std::int64_t kJanuary = 1'767'225'600, kJuly = 1'782'864'000;  // of 2026
-  if (zone.empty()) return false;
-  const Result<TimeZone> known = TimeZone::from(zone);
-  return !known.ok() || known->offset_at(kJanuary) != 0 || known->offset_at(kJuly) != 0;
+  if (a == b) return false;
+  const Result<TimeZone> one = TimeZone::from(a.empty() ? "UTC" : a),
+                         other = TimeZone::from(b.empty() ? "UTC" : b);
+  return !one.ok() || !other.ok() || one->offset_at(kJanuary) != other->offset_at(kJanuary) ||
+         one->offset_at(kJuly) != other->offset_at(kJuly);
+}
+
+bool names_long_buckets(const std::string& argument) {
+  SeriesRequest request;
+  return request.set_buckets(argument).ok() && request.bucket > kHourMicros;
+}
+
+bool exceeds_hour(const std::string& width) {
+  const std::string text = lower(width);
+  if (const Result<std::int64_t> length = parse_length(text); length.ok())
+    return *length > kHourMicros;
+  return text != "hour" && text != "1 hour" && !text.contains("second") && !text.contains("min");
 }
 
 }  // namespace dunlin::query

@@ -21,7 +21,14 @@ std::optional<std::size_t> bucket_argument(const SqlOutline& outline, std::size_
 Result<std::string> with_default_zone(std::string sql, std::span<const SqlValue> parameters,
                                       const std::string& zone);
 
-// Returns whether the clocks of a zone may show another time than UTC. False for "".
-bool differs_from_utc(const std::string& zone);
+// Returns whether the clocks of two zones may show different times. "" is UTC.
+bool zones_differ(const std::string& a, const std::string& b);
+
+// Buckets of over an hour begin at other times in most zones. These two recognise them by the
+// argument of a table, and by that of time_bucket() or date_trunc().
+bool names_long_buckets(const std::string& argument);
+bool exceeds_hour(const std::string& width);
+// The Operand::layout of a time that begins such a bucket.
+inline constexpr char kLongBucket[] = "long bucket";
 
 }  // namespace dunlin::query

@@ -6,6 +6,7 @@
 
 #include "common/base/text/text.h"
 #include "common/base/time/time_zone.h"
+#include "common/query/sql/default_zone.h"
 #include "common/series/datum.h"
 #include "common/series/time_functions.h"
 
@@ -514,8 +515,11 @@ Operand Operands::call(std::size_t at) {
   if (sql_.is(at, "add_interval")) return Operand::time_in(zone_in(list, 3));
   if (sql_.is_any(at, {"time_bucket", "date_trunc"}) && list.size() > 1) {
     const std::string zone = zone_in(list, 2);
-    const Operand time = item(list[1]);
-    return Operand::time_in(zone.empty() && time.is_time() ? time.type.zone : zone);
+    const Operand width = item(list[0]), time = item(list[1]);
+    Operand start = Operand::time_in(zone.empty() && time.is_time() ? time.type.zone : zone);
+    const bool has_origin = list.size() > (zone.empty() ? 2U : 3U);
+    if (!has_origin && width.text() && exceeds_hour(*width.text())) start.layout = kLongBucket;
+    return start;
   }
   if (sql_.is_any(at, {"min", "max", "coalesce", "ifnull", "iif", "if"})) {
     Operand any{Holds::null};

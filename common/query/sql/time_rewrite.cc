@@ -4,7 +4,6 @@
 #include <deque>
 
 #include "common/base/text/text.h"
-#include "common/query/request.h"
 #include "common/query/sql/column_types.h"
 #include "common/query/sql/default_zone.h"
 #include "common/series/datum.h"
@@ -51,8 +50,13 @@ class TimeRewrite {
     return out;
   }
 
-  // Shows how to spell in a zone what run() has left in UTC.
-  void warn_of_utc(const std::string& zone) const {
+  // Shows how to spell in a zone what run() has left in UTC, or in the zone of this machine.
+  void warn_of_other_zones(const std::string& zone) const {
+    if (has_localtime_ && zones_differ(zone, "local"))
+      read_set_->warn(Warning::Code::approximate,
+                      "'localtime' means the zone of the server. For your own, name it as in",
+                      "datetime(time" + zone_argument(zone) + ")");
+    if (!zones_differ(zone, "")) return;
     for (const auto& [first, found] : in_utc_) {
       if (zoned_.contains(first)) continue;
       const std::size_t begin = sql_.words[first].begin, place = sql_.words[found.zone_at - 1].end;
@@ -65,7 +69,7 @@ class TimeRewrite {
           local += " in the view " + sql_.words[view + 1].text;
       }
       read_set_->warn(Warning::Code::approximate,
-                      "This query has days or times in UTC. For local ones, write", local);
+                      "This SQL has days or times in UTC. For local ones, write", local);
     }
   }
 
@@ -144,23 +148,23 @@ class TimeRewrite {
     const std::size_t last = sql_.after[at + 1];
     in_utc_[at] = {last - 1, last};
   }
-  // Returns whether buckets of this width begin at other times in most zones.
-  static bool exceeds_hour(const Operand& width) {
-    if (width.text() == nullptr) return true;
-    const std::string text = lower(*width.text());
-    if (const Result<std::int64_t> length = parse_length(text); length.ok())
-      return *length > kHourMicros;
-    return text != "hour" && text != "1 hour" && !text.contains("second") && !text.contains("min");
+
+  // The days of two zones never begin together, so a join of them would silently be empty.
+  Result<void> check_zones(std::size_t at, const Operand& a, const Operand& b) const {
+    if (a.layout != kLongBucket || b.layout != kLongBucket || a.zone() == kVaryingZone ||
+        b.zone() == kVaryingZone || !zones_differ(a.zone(), b.zone()))
+      return {};
+    const auto name = [](const Operand& of) { return of.zone().empty() ? "UTC" : of.zone(); };
+    return refuse_or_warn(at, "buckets in " + name(a) + " never begin with those in " + name(b) +
+                                  "; give both one zone, as in air('1d', '" + name(a) +
+                                  "'), or write date(a.time) = date(b.time)");
   }
 
   // The buckets of a view do not take the zone of a request.
   void visit_buckets(std::size_t at) {
     const std::optional<std::size_t> bucket =
         at < sql_.statement ? bucket_argument(sql_, at) : std::nullopt;
-    const std::string* const length = bucket ? &sql_.words[*bucket].text : nullptr;
-    SeriesRequest request;
-    if (length == nullptr || !request.set_buckets(*length).ok() || request.bucket <= kHourMicros)
-      return;
+    if (!bucket || !names_long_buckets(sql_.words[*bucket].text)) return;
     const std::vector<Operand> times = operands_.joined(at, "time");
     if (!times.empty() && times.back().zone().empty()) note_utc_call(at);
   }
@@ -304,12 +308,14 @@ class TimeRewrite {
     return {left, right};
   }
 
-  // Gives a zone to the date_trunc() or time_bucket() with which an operand begins.
-  void give_zone(std::size_t at, const std::string& zone) {
+  // Gives a zone to the date_trunc() or time_bucket() with which an operand begins, and returns
+  // whether it is such a call.
+  bool give_zone(std::size_t at, const std::string& zone) {
     while (sql_.is_any(at, {"(", "select"})) met_zones_[++at] = zone;
     if (sql_.is_any(at, {"time_bucket", "date_trunc"}) && sql_.is(at + 1, "(") &&
         operands_.items(at + 2).size() == 2 && zoned_.insert(at).second)
       wraps_.push_back({at + 2, sql_.after[at + 1] - 1, "", zone_argument(zone)});
+    return zoned_.contains(at);
   }
 
   // Handles operands of which SQLite compares the first with each other one.
@@ -329,8 +335,10 @@ class TimeRewrite {
         DUNLIN_TRY(convert(each, *time));
         for (std::size_t at = each.first; at == each.first || sql_.is(at - 1, "("); ++at)
           met_zones_[at] = zone;
-        if (!zone.empty() && zone != kVaryingZone && each.zone().empty())
-          give_zone(each.first, zone);
+        const bool follows = !zone.empty() && zone != kVaryingZone && each.zone().empty() &&
+                             give_zone(each.first, zone);
+        if (!follows && !orders && !sql_.is_any(sides[0].first - 2, {"min", "max"}))
+          DUNLIN_TRY(check_zones(each.first, *time, each));
       } else if (each.first < each.last && sides[0].first < sides[0].last) {
         DUNLIN_TRY(check(sides[0], each, orders));
         DUNLIN_TRY(check(each, sides[0], orders));
@@ -409,6 +417,7 @@ class TimeRewrite {
       on_time = on_time || sql_.is(name, "time");
     const std::vector<Operand> both =
         on_time ? operands_.joined(at, "time") : std::vector<Operand>();
+    if (both.size() == 2) DUNLIN_TRY(check_zones(at, both[0], both[1]));
     if (std::ranges::none_of(both, &Operand::is_time) ||
         std::ranges::none_of(both, &Operand::is_text))
       return {};
@@ -635,6 +644,7 @@ class TimeRewrite {
                             "strftime() begins with the format, as in strftime('%Y-%m-%d', time)");
     if (call.arguments.empty()) return {};
     has_times_ = true;
+    has_localtime_ = has_localtime_ || call.converts;
     if (sql_.is(at, "strftime")) DUNLIN_TRY(visit_format(item(at + 2)));
     if (call.late_zone)
       return refusal(
@@ -699,7 +709,8 @@ class TimeRewrite {
     const Side time = item(list[buckets ? 1 : 0]);
     if (!time.is_time() || !operands_.zone_in(list, 2).empty()) return {};
     if (time.type.zone.empty()) {
-      if (buckets && exceeds_hour(item(list[0]))) note_utc_call(at);
+      const Side width = item(list[0]);
+      if (buckets && (!width.text() || exceeds_hour(*width.text()))) note_utc_call(at);
       return {};
     }
     if (time.type.zone != kVaryingZone)
@@ -718,7 +729,7 @@ class TimeRewrite {
   std::deque<Wrap> wraps_;
   std::map<std::size_t, InUtc> in_utc_;           // by their first words
   std::map<std::size_t, std::string> met_zones_;  // by the first word of a compared operand
-  bool has_times_ = false;
+  bool has_times_ = false, has_localtime_ = false;
 };
 
 }  // namespace
@@ -727,7 +738,8 @@ Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands
                                    bool is_saved, const std::string& user_zone) {
   TimeRewrite rewrite(outline, operands, read_set, is_saved);
   Result<RewrittenSql> rewritten = rewrite.run();
-  if (rewritten.ok() && read_set != nullptr && !user_zone.empty()) rewrite.warn_of_utc(user_zone);
+  if (rewritten.ok() && read_set != nullptr && !user_zone.empty())
+    rewrite.warn_of_other_zones(user_zone);
   return rewritten;
 }
 
@@ -757,6 +769,9 @@ Result<RewrittenSql> rewrite_times_of_write(const std::string& sql,
                                             std::span<const SqlValue> parameters, sqlite3* db,
                                             const FindView& find_view) {
   const SqlOutline outline = outline_with_views(sql, find_view);
+  if (outline.target && find_view(outline.words[*outline.target].text) != nullptr)
+    return {Errc::invalid_argument, "the view " + outline.words[*outline.target].text +
+                                        " has no rows of its own; change the data that it reads"};
   Operands operands(outline, parameters, shared_column_finder(db));
   ReadSet unheard;
   const bool deletes = outline.target && outline.is(*outline.target - 2, "delete");

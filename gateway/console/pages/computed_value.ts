@@ -6,13 +6,13 @@ import {
 import { isStale, unlessChanged } from "../conflict";
 import { ask, field, notify } from "../dialog";
 import { button, fill, h, muted, prose } from "../dom";
-import { count, symbol } from "../format";
+import { symbol } from "../format";
 import { localZone } from "../formula";
 import { describe, loadMetadata } from "../metadata";
-import { View, describeFormula, spanFor, streamsReadBy, views, withViews } from "../views";
+import { View, describeFormula, spanFor, streamsReadBy, usersOf, views, withViews } from "../views";
 import { FormulaForm, Start } from "./formula_form";
 import { sentence } from "./rule_preview";
-import { SqlResult, queryRows } from "./sql_result";
+import { SqlResult, lackAsStream, queryRows } from "./sql_result";
 import { TimeWindow } from "./time_window";
 
 export const mayCompute = () => session.may_write && session.may_manage;
@@ -102,6 +102,7 @@ async function recentOfQuery(query: string, zone: string, signal?: AbortSignal) 
     const lacksTime = error.reason === "no_such_column" && error.missing === "time";
     throw lacksTime ? new Error("The query needs a column called time.") : error;
   });
+  if (lackAsStream(rows)) throw new Error(lackAsStream(rows));
   if (rows.columns.length < 2) throw new Error("The query needs a column with numbers.");
   return { rows, window, reads: streamsReadBy(query, [...(await views()).values()]) };
 }
@@ -157,19 +158,10 @@ function previewOf(form: FormulaForm, unit: HTMLInputElement, edited?: Start) {
 }
 
 async function askToRemove(view: View, seen: Saved, onRemoved: () => void) {
-  const { name } = view, title = titleOf(view);
-  // A function or a field may have the same name.
-  const word = RegExp(`(?<!(?<!temp)\\.)\\b${name}\\b(?!\\s*\\()`, "i");
-  const { rows } = await sql<string[]>(`SELECT 'rule', ifnull(condition, '') FROM tables.fleet_rules
-    UNION ALL SELECT 'panel', ifnull(query, '') FROM tables.fleet_dashboards`);
-  const others = [...(await views()).values()].filter(each => each.name !== name);
-  const users = [...rows, ...others.map(each => ["computed value", each.sql ?? each.formula!])]
-    .filter(([, text]) => word.test(text)).map(([kind]) => kind);
-  const listed = [...new Set(users)]
-    .map(kind => count(users.filter(each => each === kind).length, kind)).join(", ");
+  const { name } = view, title = titleOf(view), users = await usersOf(name);
   ask({
     title: `Remove ${title}?`, action: "Remove the value", danger: true,
-    body: h("p", {}, "The readings stay.", listed && ` These use it, and will fail: ${listed}.`),
+    body: h("p", {}, "The readings stay.", users && ` ${users}`),
     async submit() {
       let removed = view;
       await ifUnchanged(name, seen, async present => {

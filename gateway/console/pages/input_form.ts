@@ -44,7 +44,9 @@ function textControl(key: Key, value?: Setting): Control {
     // This keeps the browser from filling in the password of the console.
     ...key.secret && { type: "password", autocomplete: "new-password" },
   });
-  if (takesNumber(key)) input.oninput = () => input.setCustomValidity(ambiguityOf(input.value));
+  if (takesNumber(key)) {
+    input.oninput = () => input.setCustomValidity(ambiguityOf(input.value, key.control === "integer"));
+  }
   // A bare address gets the scheme of the starting value or of the example.
   const scheme = SCHEME.exec(input.value)?.[0] ?? SCHEME.exec(key.example ?? "")?.[0] ?? "";
   const completed = (text: string) => (text && !text.includes("://") ? scheme + text : text);

@@ -3,12 +3,12 @@ import { Refusal, Rows, quoted, send, session, sql, streams, tables } from "../a
 import { ask } from "../dialog";
 import { button, fill, h, muted, table, toggle, update } from "../dom";
 import { downloadCsv } from "../download";
-import { DAY, SECOND, count, number } from "../format";
+import { DAY, SECOND, count, number, withLocalTimes } from "../format";
 import { localZone, usesRange } from "../formula";
 import { IN_SQL, noteOf } from "../notes";
 import { Page } from "../page";
 import { Range } from "../series";
-import { views } from "../views";
+import { usersOf, views } from "../views";
 import { devicesWithoutTables } from "./devices_without_tables";
 import { pin } from "./pin";
 import { sentence } from "./rule_preview";
@@ -36,9 +36,16 @@ function effectOf({ rows = [], truncated, correction }: Written) {
       rows.length ? `It ${effect}, in every copy of the data.` : "It changes nothing now."),
     !!correction?.warning && h("p", {}, correction.warning),
     rows.length > 0 && table("Changes", ["Table", "Key", "Change"],
-      rows.slice(0, CHANGES_SHOWN).map(row => row.map(String))),
+      rows.slice(0, CHANGES_SHOWN).map(row => row.map(String).map(text => (correction ? withLocalTimes(text) : text)))),
     rows.length > CHANGES_SHOWN && muted(`These are the first ${CHANGES_SHOWN} changes.`),
   ];
+}
+
+// Returns the views that statements drop, and do not create again.
+function droppedViews(text: string) {
+  const verbs = [...text.matchAll(/\b(drop|create)\s+view\s+(?:if\s+(?:not\s+)?exists\s+)?["`[]?(\w+)/gi)];
+  const last = new Map(verbs.map(([, verb, name]) => [name.toLowerCase(), verb.toLowerCase()]));
+  return [...last.keys()].filter(name => last.get(name) === "drop");
 }
 
 // A tag or field gets a suffix if a built-in column has its name.
@@ -89,7 +96,7 @@ class Result {
       h("div", { class: "row" },
         query && session.may_write &&
           button("Pin", () => pin({ kind: this.asChart ? "sql-chart" : "sql", title: "", query })),
-        query && session.may_write && button("Save as a view", () => saveView(query)),
+        query && session.may_write && button("Save as a view", () => saveView(query, result)),
         query && button("Download CSV", () => downloadCsv("query", { sql: query,
           ...range && { from: Math.round(range[0]) * 1000, to: Math.round(range[1]) * 1000 } }))));
     this.rows.show(result, this.asChart, range);
@@ -129,11 +136,13 @@ export function query(page: Page) {
     const body = { sql: text, timezone: localZone() };
     const preview = /^\s*consensus\b/i.test(text) ? undefined
       : await send<Written>("POST", "v1/sql?dry_run=true", body);
+    const users = await Promise.all(droppedViews(text).map(usersOf));
     if (page.signal.aborted) return;
     update(outcome);
     ask({
       title: "Run this statement?", action: "Run the statement", danger: true,
-      body: preview ? effectOf(preview) : h("p", {}, "This statement has no dry run."),
+      body: [preview ? effectOf(preview) : h("p", {}, "This statement has no dry run."),
+        users.filter(Boolean).map(each => h("p", {}, each))],
       async submit() {
         // The dialog has shown the warning of a rename that may change alerts.
         const path = preview?.correction?.warning ? "v1/sql?confirm=true" : "v1/sql";

@@ -21,10 +21,13 @@ function literalOf(text: string, { type }: Column, before: string) {
   if (text === "") return "NULL";
   if (type === "TEXT" || (type === "ANY" && before.startsWith("'"))) return inQuotes(text);
   if (/^x'([\da-f]{2})*'$/i.test(text.trim())) return text.trim();
-  const problem = ["INT", "INTEGER", "REAL"].includes(type) ? numberProblem(text) : ambiguityOf(text);
+  const whole = type.startsWith("INT"), numeric = whole || type === "REAL";
+  // A column that was declared as BOOLEAN has the type INTEGER.
+  if (whole && /^\s*(true|false)\s*$/i.test(text)) return /true/i.test(text) ? "1" : "0";
+  const problem = ambiguityOf(text, whole) || (numeric && numberProblem(text));
   if (problem) throw new Error(problem);
-  // A code such as 007 keeps its zeros.
-  return (!/^[-+]?0\d/.test(text.trim()) && numeral(text)) || inQuotes(text);
+  // Where texts fit, a code such as 007 keeps its zeros.
+  return ((numeric || !/^[-+]?0\d/.test(text.trim())) && numeral(text)) || inQuotes(text);
 }
 
 // Opens the dialog. Without `row`, it adds a new row.

@@ -13,9 +13,9 @@ import { TimeWindow } from "./time_window";
 
 const ROWS_SHOWN = 500, POINTS_SHOWN = 1000;
 
-// Tables may keep times in columns of integers, whose names tell.
-const isTime = ({ columns, types }: Rows, at: number) =>
-  types?.[at] === "time" || /(^|_)time$|^(min|max)\(time\)$/.test(columns[at]);
+// Tables may keep times in columns of integers. A run_time has such a name too, but small values.
+const isTime = ({ columns, types }: Rows, at: number, value: Value) => typeof value === "number" &&
+  value > 1e14 && (types?.[at] === "time" || /(^|_)time$|^(min|max)\(time\)$/.test(columns[at]));
 
 // Returns the time of a text such as 2027-01, 2027-01-09 or 2027-01-09T10:30Z, or else NaN. A text
 // without an offset counts as local, so that the axis shows it as it is written, in any zone.
@@ -28,10 +28,20 @@ function timeOfText(text: string) {
 
 // Returns the column along which a chart runs, or -1. Times come before dates that are texts.
 function axisIn(result: Rows) {
-  const { columns, rows } = result, times = columns.findIndex((_, at) => isTime(result, at));
+  const { columns, rows, types } = result, all = [...columns.keys()];
+  const hasTimes = (at: number) => types?.[at] === "time" ||
+    (rows.length ? rows.some(row => isTime(result, at, row[at])) : columns[at] === "time");
   const hasDates = (at: number) => rows.some(row => row[at] !== null) &&
     rows.every(({ [at]: value }) => value === null || (typeof value === "string" && !isNaN(timeOfText(value))));
-  return times >= 0 ? times : [...columns.keys()].find(hasDates) ?? -1;
+  return all.find(hasTimes) ?? all.find(hasDates) ?? -1;
+}
+
+// Says what keeps a view of this result out of Explore and rules, or returns "".
+export function lackAsStream({ columns, rows, types }: Rows) {
+  const at = columns.findIndex(name => name.toLowerCase() === "time");
+  return at >= 0 && types?.[at] !== "text" && rows.every(row => typeof row[at] !== "string") ? ""
+    : "Explore and rules need a column called time, with times and not texts. For days, write " +
+      `date_trunc('day', time, '${localZone()}') AS time.`;
 }
 
 // Shows the start of a bucket in its own zone, so that a day keeps its date in any browser.
@@ -48,7 +58,7 @@ function timeText(time: number, timeZone?: string | null) {
 function cell(value: Value, result: Rows, at: number) {
   if (value === null) return muted("NULL");
   if (typeof value !== "number") return String(value);
-  if (isTime(result, at) && value > 1e14) return timeText(value / 1000, result.zones?.[at]);
+  if (isTime(result, at, value)) return timeText(value / 1000, result.zones?.[at]);
   const shown = withoutNoise(value);
   return shown === value ? String(value) : h("span", { title: String(value) }, String(shown));
 }
