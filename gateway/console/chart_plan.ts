@@ -4,19 +4,21 @@ import { Options, Subject } from "./chart_query";
 import {
   Described, Filter, axisOf, fieldByNode, fieldsOf, givenName, isState, narrowed, survey,
 } from "./chart_sources";
+import { seemsCounter } from "./counter_guess";
 import { isAlone, nameOf } from "./fleet";
 import { symbol } from "./format";
 import { describe, fieldLabel, tagLabels } from "./metadata";
 import { Range, Selection, Series, Source } from "./series";
-import { DATABASE, inOrder, tagsText } from "./tags";
+import { DATABASE, NAME_KEYS, inOrder, tagsText } from "./tags";
 
 // A field that has series on the chart's axis. `sample` is that field as one of these has it.
 export interface Part {
   field: Field; own: (node: string) => Field; sample: Field; filter: Filter; series: Series;
   member: number;  // its place in the subject, which outlasts the renaming of a stream
 }
-// `field` has the unit and the kind of all `parts`. `axes` are those of all series.
-export interface Plan { field: Field; axes: string[]; parts: Part[]; unknown: Field[] }
+// `field` has the unit and the kind of all `parts`. `axes` are those of all series. The `usual`
+// aggregate applies unless the user chooses one. It is "" for the rows of a view.
+export interface Plan { field: Field; usual: string; axes: string[]; parts: Part[]; unknown: Field[] }
 export class Unjoinable extends Error {}
 
 // The values of these aggregates add up over time. All others get lines.
@@ -24,9 +26,9 @@ export const AS_BARS = ["increase", "integral", "sum", "count"];
 const BY_KIND: Record<string, string> =
   { measurement: "mean", counter: "increase", amount: "sum", direction: "circular_mean" };
 
-// Returns nothing if only the readings can tell. The gateway computes no increase of a view.
-export const usualAggregate = ({ kind = "", ofView }: Field) =>
-  (ofView && kind === "counter" ? undefined : BY_KIND[kind]);
+// The gateway computes no increase of a view.
+const usualAggregate = ({ kind = "", ofView }: Field) =>
+  (ofView && kind === "counter" ? "" : BY_KIND[kind] ?? (ofView ? "" : "mean"));
 
 export function unitOf(unit: string, aggregate: string) {
   if (aggregate === "count" || aggregate === "circular_mean") return "";
@@ -66,7 +68,10 @@ export async function planOf(subject: Subject, options: Options, range: Range,
     return [{ field, own: owns[index], sample, filter: filter ?? options,
       series: caches[index][0], member: index }];
   });
-  return { field: parts[0]?.sample ?? fields[0], axes, parts, unknown: fields.filter(each => !each.type) };
+  const field = parts[0]?.sample ?? fields[0];
+  const guesses = options.aggregate ? [] : await Promise.all(parts.map(part => seemsCounter(part.sample)));
+  const usual = guesses.includes(true) && !guesses.includes(false) ? "increase" : usualAggregate(field);
+  return { field, usual, axes, parts, unknown: fields.filter(each => !each.type) };
 }
 
 // Without `grouping`, each series stays by itself.
@@ -97,8 +102,12 @@ export function suggestedTitle(lines: Described[], field: Field, { nodes, labels
   const shown = lines.length ? lines : [{ node, tags, field: describe(field.stream, node, tags, field) }];
   const given = shown.length === 1 && givenName(shown[0]);
   const streams = [field.stream, ...field.reads ?? []];
-  const names = given ? [given] : [
-    ...where.filter(([key]) => key !== DATABASE).map(([key, value]) => tagLabels(streams, key).get(value) || value),
-    ...isAlone() ? [] : nodes.map(nameOf), ...labels];
+  const selected = where.filter(([key, value]) => key !== DATABASE && value)
+    .map(([key, value]) => tagLabels(streams, key).get(value) || value);
+  // A sensor that nothing else names has the name of its card. A formula's label is its name.
+  const [{ tags: own, field: { stream, computed, label } }] = shown;
+  const ofCard = shown.length > 1 || selected.length || (computed && label) ? ""
+    : [...NAME_KEYS, "room"].map(key => own[key]).find(Boolean) ?? stream;
+  const names = given ? [given] : [...selected, ofCard, ...isAlone() ? [] : nodes.map(nameOf), ...labels];
   return [...new Set([labelsOf(shown), ...names])].filter(Boolean).join(", ");
 }

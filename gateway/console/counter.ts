@@ -1,7 +1,7 @@
-// Recognises counters, and divides time into the local periods for which they get bars.
+// Knows the units of counters, and divides time into the local periods for which they get bars.
 import { Field } from "./api";
 import { DAY, HOUR, MINUTE, moment } from "./format";
-import { Point, Range } from "./series";
+import { Range } from "./series";
 
 const UNITS = /^([kMG]?(W\.?h|VAh|varh|J)|m?Ah|m3|m³|[lL]|gal|ft3|count)$/;
 const NAMES = /energy|total|count|consum|meter|pulses|rain|(^|_)k?wh$/i;
@@ -9,23 +9,6 @@ const NAMES = /energy|total|count|consum|meter|pulses|rain|(^|_)k?wh$/i;
 // Returns whether the unit of a field fits a counter. Without a unit, the name decides.
 export const mayCount = ({ name, unit }: Field) =>
   UNITS.test(unit) || /_total$/.test(name) || (["", "1", "mm"].includes(unit) && NAMES.test(name));
-
-// Returns true if these series rise, and never fall except at a few resets. Returns false if one
-// falls as no counter does, and undefined if the points cannot tell.
-export function onlyRises(series: Pick<Point, "min" | "max">[][]) {
-  let rises = 0, resets = 0;
-  for (const points of series) {
-    for (let index = 1; index < points.length; index++) {
-      const { min, max } = points[index], before = points[index - 1].max;
-      if (min < 0 || (min < before && min >= before / 2)) return false;
-      // A reset within a bucket looks like two: before that bucket, and after it.
-      if (min < before) resets++;
-      // After a stray low value, the counter rises on within the same bucket.
-      if (max > before && (min >= before || points[index + 1]?.min >= max)) rises++;
-    }
-  }
-  return rises >= 3 && rises >= 2 * resets ? true : undefined;
-}
 
 export const PERIODS = new Map([
   ["1h", "hour"], ["1d", "day"], ["1w", "week"], ["1mo", "month"], ["1y", "year"]]);

@@ -38,8 +38,14 @@ const SYMBOLS = new Map([["Cel", "°C"], ["%RH", "%"], ["1", ""], ["/", ""], ["B
 
 export const symbol = (unit: string) => SYMBOLS.get(unit) ?? unit;
 
+const cents = new Intl.NumberFormat("en", { minimumFractionDigits: 2, maximumFractionDigits: 2 });
+
+// Money has two decimals. A price per unit, such as €/kWh, and less than a cent keep their digits.
+export const inCents = (value: number, unit: string) =>
+  /^(\p{Sc}|EUR|USD|GBP|CHF|kr)$/u.test(unit) && (value === 0 || Math.abs(value) >= 0.01) && cents.format(value || 0);
+
 export function measured(value: number, unit: string) {
-  return symbol(unit) === "B" ? bytes(value) : `${number(value)} ${symbol(unit)}`.trim();
+  return symbol(unit) === "B" ? bytes(value) : `${inCents(value, unit) || number(value)} ${symbol(unit)}`.trim();
 }
 
 const exact = new Intl.NumberFormat("en", { maximumSignificantDigits: 15 });
@@ -55,7 +61,7 @@ export function measuredAll(values: number[], unit: string, step = 0) {
   const sorted = [...new Set(values)].filter(isFinite).sort((a, b) => a - b);
   const texts = new Map(sorted.map((value, index) => {
     const size = power(value || 1);
-    if (size < -9 || size > 14) return [value, measured(value, unit)];
+    if (size < -9 || size > 14 || inCents(value, unit)) return [value, measured(value, unit)];
     const near = sorted.slice(Math.max(0, index - 2), index + 3).filter(each => differ(each, value));
     if (symbol(unit) === "B" && near.every(each => bytes(each) !== bytes(value))) {
       return [value, bytes(value)];

@@ -6,16 +6,13 @@ import { ChangeList, Listed } from "./changes";
 import { Chart } from "./chart";
 import {
   AS_BARS, Part, Unjoinable, fieldIn, joins, labelsOf, lineId, planOf, selectionOf, showsStates, unitOf,
-  usualAggregate,
 } from "./chart_plan";
 import {
   Aggregates, Arrangement, Options, Subject, aggregates, mayBeCorrected, membersOf, optionsOf,
   paramsOf, subjectsOf,
 } from "./chart_query";
 import { Described, Filter, axisOf, disputeWarning, withNames } from "./chart_sources";
-import {
-  PERIODS, bucketAround, mayCount, onlyRises, periodAround, periodFor, periodLabels, periodText,
-} from "./counter";
+import { PERIODS, bucketAround, periodAround, periodFor, periodLabels, periodText } from "./counter";
 import { changesLabels } from "./device_groups";
 import { Child, button, fill, h, muted, toggle, update } from "./dom";
 import {
@@ -59,10 +56,8 @@ const POINTS_MAX = 300_000;  // of all series of a chart together
 const SELECTIONS_MAX = 50;  // of one chart; an export takes 100
 const ROW_BYTES_MAX = 20e6;  // of the rows of a view
 
-// Earlier panels leave what they have learned here, which saves requests. `lineCounts` has the
-// number of series of each query. `counters` has the longest span over which a field only rose, so
-// a counter stays one when the user zooms into a time in which it stood still.
-const lineCounts = new Map<string, number>(), counters = new Map<string, number>();
+// Earlier panels leave the number of series of each query here, which saves requests.
+const lineCounts = new Map<string, number>();
 
 const unknownText = ({ stream, name }: Field) => `No stream "${stream}" with a field "${name}" is known here.`;
 
@@ -206,14 +201,14 @@ export class Panel {
   }
 
   private async plan() {
-    const { field, axes, parts, unknown } =
+    const { field, usual, axes, parts, unknown } =
       await planOf(this.subject, this.options, this.window.range, this.caches).catch(error => {
         if (error instanceof Unjoinable) this.lines = [];
         throw error;
       });
     if (this.field && axisOf(this.field) !== axisOf(field)) this.lines = [];
     Object.assign(this, { axes, parts, field, unknown });
-    return field;
+    return { field, usual };
   }
 
   private async load() {
@@ -221,31 +216,17 @@ export class Panel {
     const { aggregate: chosen, period } = this.raw
       ? { aggregate: "mean", period: "" } : this.options;
     try {
-      const [field, known] = await Promise.all([this.plan(), aggregates()]);
+      const [{ field, usual }, known] = await Promise.all([this.plan(), aggregates()]);
       this.aggregates = known;
-      const aggregate = chosen || usualAggregate(field);
+      const aggregate = chosen || usual;
       if (showsStates(field, chosen)) await this.request("durations", "");
       else if (aggregate) await this.request(aggregate === "mean" ? "" : aggregate, period);
-      else if (field.ofView) await this.request("", "", true);
-      else await this.requestFitting(field, period);
+      else await this.request("", "", true);
     } finally {
       this.element.removeAttribute("aria-busy");
       this.drawnAt = Date.now();  // or a chart that cannot load would try again every second
       this.draw();
     }
-  }
-
-  // Loads a field of unknown kind: the increase if it looks like a counter, else the mean.
-  private async requestFitting(field: Field, period: string) {
-    const key = JSON.stringify([this.subject, field.unit]), { span } = this.window;
-    if (span > (counters.get(key) ?? 0) && !(this.joins && counters.has(key))) {
-      await this.request("", period);
-      const rises = mayCount(field) &&
-        onlyRises(this.lines.map(line => line.points.filter(point => point.count)));
-      if (rises === false) counters.delete(key);
-      else if (rises || counters.has(key)) counters.set(key, span);
-    }
-    if (counters.has(key)) await this.request("increase", period);
   }
 
   // Loads the points, mostly with one request. Only the answer tells how many series there are. If

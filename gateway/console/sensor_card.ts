@@ -2,7 +2,7 @@
 import { h, svg, update } from "./dom";
 import { sensorPage } from "./firing";
 import { ago, members, now } from "./fleet";
-import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
+import { DAY, HOUR, MINUTE, bytes, inCents, moment, number, symbol } from "./format";
 import { compass, stateName } from "./metadata";
 import { tint } from "./quantity";
 import { Bucket, Trend, VALUES_SHOWN, subjectOf } from "./sensor_history";
@@ -19,7 +19,7 @@ function textOf({ field, value }: Latest): [string, string] {
   if (unit === "B") return bytes(value).split(" ") as [string, string];
   if (/^°[CF]$/.test(unit)) return [(+value.toFixed(1)).toFixed(1), unit];
   const digits = /^(%|k?Wh?|lx|ppm|.*\/[hs])$/.test(unit) ? 3 : 4;
-  return [number(Math.abs(value) < 1000 ? +value.toPrecision(digits)
+  return [inCents(value, unit) || number(Math.abs(value) < 1000 ? +value.toPrecision(digits)
     : digits === 3 ? Math.round(value) : value), unit];
 }
 

@@ -1,6 +1,7 @@
 // Reads the past of sensors: their sparklines, and the rhythm that tells when one is silent.
 import { Rows, Value, anySql, isLimited, request, sql } from "./api";
-import { mayCount, onlyRises, periodAround } from "./counter";
+import { periodAround } from "./counter";
+import { seemsCounter } from "./counter_guess";
 import { members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
 import { loadInputs } from "./pages/device_data";
@@ -112,10 +113,10 @@ async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: Ab
   const fieldOf = (sensor: Sensor) => leading.get(sensor)!;
   const ofStates = isState(batch[0].values[0]);
   const subjects = batch.map(subjectOf), { kind } = batch[0].values[0].field;
-  const candidates = ofStates || kind ? [] : batch.filter(each => mayCount(each.values[0].field));
-  const mean = kind === "amount" ? "mean" : "auto";
   const values = ofStates ? ["first", "last"] : kind === "direction" ? ["circular_mean"]
-    : kind === "counter" ? ["last"] : candidates.length ? [mean, "min", "max"] : [mean];
+    : kind === "counter" ? ["last"] : [kind === "amount" ? "mean" : "auto"];
+  const guesses = await Promise.all(batch.map(each => seemsCounter(each.values[0].field)));
+  const counters = batch.filter((_, index) => !ofStates && (kind === "counter" || guesses[index]));
   const today = await loadToday(batch, signal);
   const newest = Math.max(...batch.map(sensor => sensor.time));
   const to = newest < now() - DAY / 2 ? newest : Math.max(newest, now());
@@ -129,12 +130,6 @@ async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: Ab
       bucket = finer;
       continue;
     }
-    const guessed = candidates.filter(({ id }) => {
-      const read = found.get(id)!.filter(each => each.count);
-      return read.length > 12 && onlyRises([
-        read.map(({ values: [, min, max] }) => ({ min: Number(min), max: Number(max) }))]);
-    });
-    const counters = kind === "counter" && !ofStates ? batch : guessed;
     const increases = counters.length
       ? await bucketsOf(counters, { fieldOf, from, to, bucket, values: ["increase"] }, signal)
       : undefined;
@@ -167,7 +162,7 @@ export async function loadTrends(
   await Promise.all([work(), work()]);
 }
 
-const SILENCE_MIN = 10 * MINUTE;
+export const SILENCE_MIN = 10 * MINUTE;
 // The longest usual pause of each sensor, and when we have learned it. Visits of pages share it.
 const rhythms = new Map<string, { pause: number | undefined; learned: number }>();
 
@@ -284,6 +279,12 @@ export const unjudged = (sensors: Sensor[]) => sensors.filter(sensor =>
   now() - sensor.time > SILENCE_MIN && !isImported(sensor) &&
     !(hasOrigin(sensor) && rhythms.has(sensor.id)));
 
+async function pausesOf(batch: Sensor[], from: number, bucket: number, signal: AbortSignal) {
+  const fieldOf = ({ values }: Sensor) => values.reduce((a, b) => (b.time > a.time ? b : a)).field.name;
+  const found = await bucketsOf(batch, { fieldOf, from, to: now(), bucket, values: [] }, signal);
+  return new Map([...found].map(([id, buckets]) => [id, usualPause(buckets, bucket)]));
+}
+
 // Learns some of the rhythms that isSilent() needs. Returns whether it has learned any.
 export async function learnRhythms(sensors: Sensor[], signal: AbortSignal) {
   const unknown = unjudged(sensors).filter(sensor => !hasOrigin(sensor));
@@ -298,13 +299,11 @@ export async function learnRhythms(sensors: Sensor[], signal: AbortSignal) {
   const batches = batchesOf(due, lengthOf).slice(0, 20);
   for (const batch of batches) {
     const oldest = Math.min(...batch.map(sensor => sensor.time)), bucket = lengthOf(batch[0]);
-    const found = await bucketsOf(batch, {
-      fieldOf: ({ values }) => values.reduce((a, b) => (b.time > a.time ? b : a)).field.name,
-      from: oldest - Math.max(3 * DAY, 4 * (now() - oldest)), to: now(), bucket, values: [],
-    }, signal);
-    for (const [id, buckets] of found) {
-      rhythms.set(id, { pause: usualPause(buckets, bucket), learned: now() });
-    }
+    const pauses = await pausesOf(batch, oldest - Math.max(3 * DAY, 4 * (now() - oldest)), bucket, signal);
+    // A meter may be read only once a week or month.
+    const rare = batch.filter(({ id }) => pauses.get(id) === undefined);
+    const longer = rare.length ? await pausesOf(rare, oldest - 400 * DAY, Math.max(bucket, DAY), signal) : [];
+    for (const [id, pause] of [...pauses, ...longer]) rhythms.set(id, { pause, learned: now() });
   }
   return batches.length + unknown.length > 0;
 }

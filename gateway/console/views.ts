@@ -39,8 +39,10 @@ async function listViews() {
     .map(name => describe(common.stream, "", {}, { ...common, name, unit, computed: true }));
   const all = records<FormulaRow>(ofFormulas).map(({ name, formula, kind, period, tags, streams, unit }): View => {
     const common = { stream: name, reads: JSON.parse(streams), period: period ?? undefined };
+    // The gateway calls a sum of counters a measurement, too.
+    const own = period || kind === "amount" ? kind ?? "measurement" : "";
     return { name, formula: formula ?? "", columns: [
-      ...columns('["value"]', { ...common, type: "double", kind: kind ?? "measurement" }, unit ?? ""),
+      ...columns('["value"]', { ...common, type: "double", kind: own }, unit ?? ""),
       ...columns(tags, { ...common, type: "tag" })] };
   }).concat(rows.map(({ name, sql, fields, tags }) => {
     const common = { stream: name, ofView: true, reads: streamsReadBy(sql, rows) };

@@ -196,7 +196,7 @@ scenario('the forms compute a cost, a dew point, three phases and a stuck value'
   await control(page, 'Unit').fill('€');
   await confirm(page, 'Save');
   await click(page, 'Week');
-  await describes(page, /Cost: from 3.2 € to 3.2 €, bars: 1, 3.2 € in all/);
+  await describes(page, /Cost: from 3.20 € to 3.20 €, bars: 1, 3.20 € in all/);
   await look(page, 'cost-chart');
 
   await page.goto(`${gateway.url}#/alerts`);

@@ -32,7 +32,8 @@ async function furnish(fleet) {
     ...hoursSince(TODAY - DAY).flatMap((time) => [['hall', 20], ['loft', 24]].map(([room, t]) =>
       `air,room=${room} t=${time < TODAY ? t + 1.5 : t} ${time}`)),
     ...[3, 2, 1].map((days) => `gauge rain=${days} ${TODAY - days * DAY + HOUR}`),
-    `shed t=7 ${NOW - 5.5 * HOUR}`, `door state="shut" ${TODAY - 2 * DAY}`, `door state="open" ${TODAY + 9 * HOUR}`]);
+    ...[5.5, 5.6, 5.7, 5.8, 5.9].map((hours) => `shed t=7 ${NOW - hours * HOUR}`),
+    `door state="shut" ${TODAY - 2 * DAY}`, `door state="open" ${TODAY + 9 * HOUR}`]);
   await eventually(async () => (await gateway.sql('SELECT count(*) FROM door'))[0][0] === 2);
   await describe(gateway, { stream: 'meter', field: 'energy', unit: 'kWh', kind: 'counter' });
   await describe(gateway, { stream: 'gauge', field: 'rain', unit: 'mm', kind: 'amount' });
@@ -91,7 +92,7 @@ scenario('a tile shows the last value of its chart, its course and its change', 
   const relatives = [
     ['Counter', 'stream=meter&field=energy', /^\d\d(\.\d+)? kWh\ntoday\n/],
     ['Total', 'stream=meter&field=energy&aggregate=mean', /^9,0\d\d(\.\d)? kWh\n/],
-    ['Rain', 'stream=gauge&field=rain', /^1 mm\nyesterday\nlast reading 1 day ago$/],
+    ['Rain', 'stream=gauge&field=rain', /^1 mm\nyesterday\nnothing today yet$/],
     ['Hall', 'stream=air&field=t&tag.room=hall', /^20 °C\n.*\n▼ 1.5 °C vs 24 hours before$/],
     ['Peak', 'stream=air&field=t&tag.room=loft&aggregate=max&period=1d', /^24 °C\nmaximum today\nyesterday: 25.5 °C$/],
     ['Joined', 'stream=air&field=t&group=', /^22 °C\nmean of 10 minutes\n▼ 1.5 °C/],
@@ -104,7 +105,7 @@ scenario('a tile shows the last value of its chart, its course and its change', 
   await pinAll(gateway, 'Relatives', panels);
   await page.getByRole('link', { name: 'Relatives' }).click();
   for (const [title, , wanted] of relatives) await shows(tileOf(page, title), 'b, .tile-when, .tile-change', wanted);
-  await shows(page, '.stale b', ['1 mm', '7']);
+  await shows(page, '.stale b', ['7']);
   for (const width of [390, 800, 1440]) {
     await page.setViewportSize({ width, height: 900 });
     await isFull(page);
@@ -141,6 +142,69 @@ scenario('each panel of a wall stays readable on any screen', async (fleet, brow
     }), { values: 20, cut: 0, plots: 6, fonts: 1 }));
     await isAccessible(page);
   }
+}, { alone: true });
+
+scenario('tiles guess counters, compare like with like, and know who sleeps', async (fleet, browser) => {
+  const gateway = await fleet.gateway(), hours = hoursSince(TODAY - 24 * DAY), clock = (time) => (time - TODAY) / HOUR;
+  // The inverter counts 1 kWh an hour, and sleeps from 08:00 to 20:00. Nobody has set a kind.
+  const isAwake = (time) => (clock(time) + 2400 + 4) % 24 <= 12;
+  const sun = (time) => 5000 + Math.floor((clock(time) + 4) / 24) * 12 + (clock(time) + 2400 + 4) % 24;
+  const gasRead = NOW - 2 * DAY;
+  await gateway.write([
+    ...hours.flatMap((time) => [`grid energy=${9000 + 3 * clock(time)} ${time}`,
+      ...['a', 'b'].map((name) => `plug,name=${name} energy=${900 + clock(time)} ${time}`),
+      `water volume=${900 + Math.min(clock(time), 5)} ${time}`]),
+    ...[...hours.filter(isAwake), ...Array.from({ length: 24 }, (_, n) => TODAY + 6 * HOUR + 5 * n * MINUTE).filter((time) => time % HOUR)]
+      .map((time) => `solar yield=${sun(time)} ${time}`),
+    ...Array.from({ length: 110 }, (_, n) => `gas volume=${9000 - 7 * n} ${gasRead - 7 * n * DAY}`),
+    ...hours.slice(0, -8).map((time) => `dead energy=${900 + clock(time)} ${time}`)]);
+  await eventually(async () => (await gateway.sql('SELECT count(*) FROM dead'))[0][0] === hours.length - 8);
+  for (const [stream, field, unit] of [['grid', 'energy', 'kWh'], ['plug', 'energy', 'kWh'], ['solar', 'yield', 'kWh'],
+    ['gas', 'volume', 'm3'], ['water', 'volume', 'm3']]) await describe(gateway, { stream, field, unit });
+  for (const [name, formula] of Object.entries({ net: 'increase(grid.energy, 1d) - increase(solar.yield, 1d)',
+    bill: 'increase(gas.volume, 1d) * 1.2', fee: 'increase(grid.energy, 1d) * 0.1234 + 1', both: 'grid.energy + solar.yield' })) {
+    gateway.dunlin('formula', 'add', name, formula + (name === 'both' ? '' : ` in ${timezoneId}`));
+  }
+  for (const stream of ['bill', 'fee']) await describe(gateway, { stream, field: 'value', unit: '€' });
+
+  const page = await browser.open(gateway.url, { timezoneId });
+  await shows(page, 'h1', ['7 sensors; 1 silent']);
+  await shows(page, '.sensor.warning h3', ['dead']);
+  const explore = async (query, meaning) => {
+    await page.goto(`${gateway.url}#/explore?${query}`);
+    await page.reload();
+    await shows(page, '.chart-meaning', meaning);
+  };
+  await explore(`stream=plug&field=energy&group=&span=${7 * DAY}`, /increase of a local day/);
+  await explore(`stream=both&field=value&span=${7 * DAY}`, /increase of a local day/);
+  await explore(`stream=bill&field=value&span=${1000 * DAY}`, /sum of a local month/);
+  assert.doesNotMatch(await page.locator('.chart-note').textContent(), /only a part/);
+  await explore(`stream=water&field=volume&span=${HOUR}`, /bar is the increase/);
+  await pinChart(page, 'Latest value');
+  await explore(`stream=grid&field=energy&span=${DAY}`, /increase of a local hour/);
+  await pinChart(page, 'Latest value');
+  await page.getByRole('link', { name: 'Dashboards' }).click();
+  await shows(page, TITLES, ['volume, water', 'energy, grid']);
+  await shows(page, '.tile-when', ['today', 'today']);
+  await shows(tileOf(page, 'volume, water'), 'b', ['5 m³']);
+
+  // Each meter counts evenly, so a change would come from unequal spans.
+  const tiles = [
+    ['Net', 'stream=net&field=value', /^16 kWh\ntoday until 08:00\n±0 vs/],
+    ['Solar', 'stream=solar&field=yield', /^8 kWh\ntoday until 08:00\n±0 vs/],
+    ['Both', 'stream=both&field=value', /^32 kWh\ntoday until 08:00\n/],
+    ['Sum', 'stream=both&field=value&aggregate=last', /^14,0\d\d kWh\n\d hours ago\n/],
+    ['Fee', 'stream=fee&field=value', /^\d\.\d\d €\ntoday\nyesterday: 9.88 €$/],
+    ['Plugs', 'stream=plug&field=energy&group=', /^2\d(\.\d+)? kWh\ntoday\n±0 vs/],
+    ['Meters', 'stream=grid&field=energy&with=solar&with_field=yield', /kWh\n±0\n8 kWh\n/],
+    ['Dead', 'stream=dead&field=energy', /\ntoday\nlast reading \d hours ago$/],
+    // In the first days of a month, the meter has not been read in it.
+    ['Gas', 'stream=bill&field=value&period=1mo', gasRead > MONTH + HOUR && gasRead - MONTH < MONTH - LAST_MONTH
+      ? /^\d+\.\d\d €\nthis month until \d{4}-.*\n(±0|[▲▼] 0.01 €) vs/ : /^\d+\.\d\d €\n/]];
+  await pinAll(gateway, 'Energy', tiles.map(([title, query]) => ['value', title, query]));
+  await page.getByRole('link', { name: 'Energy', exact: true }).click();
+  for (const [title, , wanted] of tiles) await shows(tileOf(page, title), 'b, .tile-when, .tile-change', wanted);
+  await shows(page, '.tile:has(.stale) h2', ['Sum', 'Dead']);
 }, { alone: true });
 
 scenario('a suggested title follows a rename, which can be undone', async (fleet, browser) => {

@@ -39,13 +39,11 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
     const { lines, shown, field, options } = panel;
     const query = new URLSearchParams([...params, ...arrangementParams(panel.subject)]);
-    // A guessed counter must stay one, also in a range of time that does not show it.
-    if (shown?.aggregate === "increase" && !panel.field!.kind) query.set("aggregate", "increase");
     if (panel.axes.length > 1) query.set("axis", axisOf(panel.field!));
-    // "kWh per day" must stay that, whatever range the dashboard has.
-    if (shown?.period) {
-      for (const [name, value] of [["period", shown.period], ...window.params]) query.set(name, value);
-    }
+    // "kWh per day" must stay that, whatever range the dashboard has. Hours that nobody has chosen
+    // follow from the range, and would make a tile show this hour in place of today.
+    if (shown?.period) for (const [name, value] of window.params) query.set(name, value);
+    if (shown?.period && shown.period !== "1h") query.set("period", shown.period);
     const title = field ? suggestedTitle(lines, field, options) : "";
     pin({ kind: "chart", title, query: `${query}` }, window);
   });

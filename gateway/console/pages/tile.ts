@@ -41,16 +41,16 @@ function changeOf({ value, before, unit, aggregate }: TileValue, text: string) {
 
 // A single value says everything itself. Several ones share a caption, and say only what differs.
 function itemOf(shown: TileValue & { name: string }, text: string, shared: boolean, usualWhen?: string) {
-  const { name, value, unit, when, stale, course, before, remark, field } = shown;
+  const { name, value, unit, when, stale, behind, course, before, remark, field } = shown;
   const suffix = symbol(unit) && text.endsWith(` ${symbol(unit)}`) ? ` ${symbol(unit)}` : "";
-  const compares = before && !stale && isNumber(shown);
+  const apart = shared && (stale || Boolean(behind)), compares = before && !stale && !apart && isNumber(shown);
   const reading = [h("b", { title: isNumber(shown) ? measured(Number(value), unit) : text },
     text.slice(0, text.length - suffix.length), suffix && h("small", {}, suffix)),
-  (!shared || stale) && h("span", { class: "tile-when" }, shared && when === usualWhen ? remark ?? when : when)];
+  (!shared || apart) && h("span", { class: "tile-when" }, !shared ? when : behind ?? (when === usualWhen ? remark ?? when : when))];
   const item = h("li", { class: stale && "stale" },
     shared ? [h("span", { class: "tile-name", title: name }, name), reading]
       : h("div", { class: "tile-value" }, reading),
-    h("span", { class: "tile-change" }, !compares ? !(shared && stale) && remark
+    h("span", { class: "tile-change" }, !compares ? !apart && remark
       : [changeOf(shown, text), !shared && [" ", h("span", { class: "tile-against" }, `vs ${before.when}`)]]),
     h("div", { class: "tile-course", title: course && rangeText(course.range) }, course && sparkline(course)));
   item.style.setProperty("--letters", String(text.length));
@@ -77,7 +77,7 @@ export function tile(life: Page, params: URLSearchParams, title: Node,
       throw error;
     }));
     if (life.signal.aborted) return;
-    const texts = textsOf(all), shared = all.length > 1, fresh = all.filter(each => !each.stale);
+    const texts = textsOf(all), shared = all.length > 1, fresh = all.filter(each => !each.stale && !each.behind);
     list.classList.toggle("several", shared);
     list.style.setProperty("--series", String(all.length));
     if (shared) list.tabIndex = 0;  // it may scroll

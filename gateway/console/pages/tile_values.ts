@@ -2,15 +2,17 @@
 // and the value to compare it with.
 import { Field, Value, anySql } from "../api";
 import {
-  AS_BARS, Part, Plan, fieldIn, joins, lineId, planOf, selectionOf, showsStates, unitOf, usualAggregate,
+  AS_BARS, Part, Plan, fieldIn, joins, lineId, planOf, selectionOf, showsStates, unitOf,
 } from "../chart_plan";
 import { Options, Subject, aggregates, membersOf } from "../chart_query";
 import { Described, axisOf, disputeWarning } from "../chart_sources";
 import { periodAround, periodText } from "../counter";
 import { labelsOfNode, loadGroups } from "../device_groups";
-import { ago, now } from "../fleet";
+import { ago, members, now } from "../fleet";
 import { DAY, HOUR, MINUTE, duration, measuredAll, moment } from "../format";
 import { noteOf } from "../notes";
+import { SILENCE_MIN, judge, learnRhythms, learnSleepers } from "../sensor_history";
+import { Sensor, loadSensors } from "../sensor_list";
 import { Change, Point, Range, Series, Source, View, bucketFor, idOf, loadChanges } from "../series";
 import { Course } from "../sparkline";
 import { meets, parseTags } from "../tags";
@@ -21,11 +23,13 @@ export interface TileValue extends Described {
   unit: string;
   when: string;  // such as "just now" or "this month"
   stale: boolean;
+  behind?: string;  // says briefly that it is about another time than the tile's other values
   course?: Course;
   before?: { value: number; when: string };  // is comparable with `value`
   remark?: string;  // stands in for that
 }
-interface Reading extends Source { value: Value; time: number }
+// For a formula with a period, `time` is the end of what it has counted, or `roughly` so.
+interface Reading extends Source { value: Value; time: number; roughly?: boolean }
 
 // How many periods a course has, and the names of the present one and the one before.
 const PERIODS: Record<string, [count: number, present: string, former: string]> = {
@@ -48,10 +52,6 @@ const lastOf = <Item>(items: Item[]): Item | undefined => items[items.length - 1
 const newestOf = (all: { time: number }[]) => all.reduce((time, each) => Math.max(time, each.time), -Infinity);
 const marksOf = (points: Point[]) => points.map(({ time, mean }): [number, number] => [time, mean]);
 
-// Sensors may report a state or an amount only when something happens.
-const isSilent = (field: Field, time: number) =>
-  now() - time > (field.kind === "amount" || showsStates(field, "") ? DAY : HOUR);
-
 // Marks the times in which a series was not in its most common state.
 function courseOfStates(changes: Change[], range: Range): Course {
   const totals = new Map<Value, number>();
@@ -66,6 +66,8 @@ class PartLoader {
   readonly course = new Series();
   readonly earlier = new Series();
   private readings: Reading[] = [];
+  private ended = false;  // the readings are those of a formula that has no value now
+  private sensors?: Sensor[];  // behind the readings, if one may be silent
   private compared: Range = [0, 0];  // the part of the present period that `earlier` matches
   private drawn?: { range: Range; bucket: number };  // of the course of readings
   private part!: Part;
@@ -74,16 +76,21 @@ class PartLoader {
   constructor(private readonly options: Options, private readonly signal: AbortSignal) {}
 
   // Without `thorough`, the course behind a reading stays as it is.
-  async load(part: Part, thorough: boolean): Promise<TileValue[]> {
+  async load(part: Part, usual: string, thorough: boolean): Promise<TileValue[]> {
     this.part = part;
     const { options } = this, { sample: field } = part, chosen = options.aggregate;
-    this.readings = await (field.ofView ? this.lastRows() : this.latest());
+    this.readings = field.ofView ? [] : await this.latest();
+    this.ended = Boolean(field.computed && !field.ofView) && !this.readings.length;
+    if (field.ofView || this.ended) this.readings = await this.lastRows();
+    if (field.period && this.readings.length) await this.findEnds(field.period);
+    await this.judgeSensors(thorough);
     if (showsStates(field, chosen)) return this.states();
-    const aggregate = chosen || usualAggregate(field), isTotal = AS_BARS.includes(aggregate ?? "");
-    const view: View = { aggregate: aggregate === "mean" ? "" : aggregate ?? "", whole: field.computed,
-      overTime: !chosen && !field.ofView && (field.kind || "measurement") === "measurement" };
+    const aggregate = chosen || usual, isTotal = AS_BARS.includes(aggregate);
+    const view: View = { aggregate: aggregate === "mean" ? "" : aggregate, whole: field.computed,
+      overTime: !chosen && !isTotal && !field.ofView && (field.kind || "measurement") === "measurement" };
     const asRows = field.ofView && !aggregate;
-    const period = asRows ? "" : options.period || (field.period! in PERIODS && field.period) || (isTotal ? "1d" : "");
+    const own = field.period! in PERIODS && !(isTotal && field.period === "1h") && field.period;
+    const period = asRows ? "" : options.period || own || (isTotal ? "1d" : "");
     if (period) return this.periods({ ...view, period });
     const isReading = !joins(options) && ["", "mean", "last"].includes(chosen);
     return isReading ? this.lastReadings(view, thorough) : this.lastBuckets(view);
@@ -103,7 +110,8 @@ class PartLoader {
       .filter(({ node }) => !labels.length || labelsOfNode(node).some(each => labels.includes(each)));
   }
 
-  // latest() knows no views. The last two days have the rows of most of them. Others have few rows.
+  // latest() knows no views, nor a formula while one of its sensors sleeps. The last two days have
+  // the rows of most of them. Others have few rows.
   private async lastRows() {
     const series = new Series(), { name } = this.part.field;
     for (const [days, bucket] of [[2, MINUTE], [400, HOUR]]) {
@@ -113,6 +121,49 @@ class PartLoader {
     return series.sources.map(source => {
       const { time, mean } = lastOf(series.points(name, source))!;
       return { ...source, value: mean, time };
+    });
+  }
+
+  // A formula's reading is dated to the start of its period, and counts only until the first of its
+  // counters ends. Short buckets show when that is, unless the formula has only whole periods:
+  // that gives one point, and a note.
+  private async findEnds(period: string) {
+    const { field: { name }, sample } = this.part, series = new Series(), from = newestOf(this.readings);
+    const to = Math.round(now()), bucket = bucketFor(to - from, 1500, this.readings.length);
+    if (sample.kind === "amount" && from < to) {
+      await series.load(selectionOf(this.part), [from, to], bucket, { aggregate: "sum" });
+    }
+    for (const reading of this.readings) {
+      const points = series.points(name, reading);
+      const [start, end] = periodAround(reading.time, period in PERIODS ? period : "1d");
+      reading.roughly = points.length < (series.note ? 2 : 1);
+      reading.time = Math.min(to, reading.roughly ? reading.time + end - start : lastOf(points)!.time + bucket);
+    }
+  }
+
+  // Judges the sensors behind the readings, as Overview does.
+  private async judgeSensors(thorough: boolean) {
+    const { stream, reads = [stream], ofView } = this.part.field, { signal } = this;
+    if (ofView || this.readings.every(({ node, time }) =>
+      now() - time < SILENCE_MIN && members.get(node)?.condition !== "offline")) {
+      this.sensors = undefined;
+    } else if (thorough || !this.sensors) {
+      this.sensors = (await Promise.all(reads.map(each => loadSensors({ stream: each }, signal)))).flat();
+      await learnRhythms(this.sensors, signal);
+      await learnSleepers(this.sensors);
+    }
+    this.sensors?.forEach(judge);
+  }
+
+  private isSilent({ node, tags, time }: Reading) {
+    const { stream, reads = [stream], ofView, computed } = this.part.field;
+    // The rows of a view may be dated to the starts of their periods.
+    if (ofView) return !this.options.period && now() - time > DAY;
+    return reads.some(read => {
+      const alike = (this.sensors ?? []).filter(each => each.stream === read &&
+        Object.entries(each.tags).every(([key, value]) => (tags[key] ?? (computed ? value : "")) === value));
+      const own = alike.some(each => each.node === node) ? alike.filter(each => each.node === node) : alike;
+      return own.length > 0 && own.every(each => each.silent && time < each.time + SILENCE_MIN);
     });
   }
 
@@ -128,14 +179,16 @@ class PartLoader {
 
   // Returns the time of the newest reading of each series or group of the course. A series that
   // has ended before the course is among them.
-  private timesOfSources(): [Source, number][] {
-    const { sources } = this.course;
-    if (joins(this.options)) {
-      return sources.map(group => [group, newestOf(this.readings.filter(({ node, tags }) =>
-        (!group.node || group.node === node) && meets(tags, Object.entries(group.tags))))]);
-    }
-    return [...new Map([...sources.map(source => ({ ...source, time: -Infinity })), ...this.readings]
-      .map(each => [idOf(each), each])).values()].map(each => [each, each.time]);
+  private timesOfSources() {
+    const { sources } = this.course, joined = joins(this.options);
+    const byId = new Map(this.readings.map(each => [idOf(each), [each]]));
+    const all = joined ? sources : [...new Map([...sources, ...this.readings].map(each => [idOf(each), each])).values()];
+    return all.map(source => {
+      const own = !joined ? byId.get(idOf(source)) ?? [] : this.readings.filter(({ node, tags }) =>
+        (!source.node || source.node === node) && meets(tags, Object.entries(source.tags)));
+      return { source, newest: newestOf(own), roughly: own.some(each => each.roughly),
+        silent: own.length > 0 && own.every(each => this.isSilent(each)) };
+    });
   }
 
   // A course ends now, unless the readings have ended so long ago that it would show little.
@@ -150,15 +203,14 @@ class PartLoader {
       : await loadChanges(selectionOf(this.part), range);
     return this.readings.map(reading => {
       const changes = all.filter(each => idOf(each) === idOf(reading)), since = changes[0]?.time;
-      const day = since && periodAround(since, "1d")[1] <= now() ? `${this.nameOf(since, "1d")} ` : "";
       return { ...this.ofReading(reading), course: changes.length ? courseOfStates(changes, range) : undefined,
-        remark: since ? `since ${day}${moment(since).slice(11, 16)}` : undefined };
+        remark: since ? `since ${this.timeText(since)}` : undefined };
     });
   }
 
   private ofReading(reading: Reading): TileValue {
     const { value, time } = reading, described = this.described(reading);
-    return { ...described, value, when: ago(time), stale: isSilent(described.field, time) };
+    return { ...described, value, when: ago(time), stale: this.ended || this.isSilent(reading) };
   }
 
   // Loads a little more than a day. A view with hardly any rows in that time gets a month.
@@ -195,10 +247,11 @@ class PartLoader {
   private async lastBuckets(view: View) {
     await this.loadRecent(view);
     const aggregate = view.aggregate || "mean", title = await this.titleOf(aggregate);
-    return this.timesOfSources().map(([source, time]): TileValue => {
-      const last = lastOf(this.pointsOf(source)), stale = !last || isSilent(this.part.sample, Math.max(time, last.count && last.time));
+    return this.timesOfSources().map(({ source, newest, silent }): TileValue => {
+      const last = lastOf(this.pointsOf(source)), stale = !last || silent;
+      const age = (stale || now() - last.time > HOUR) && ago(Math.max(newest, last?.time ?? 0));
       return { ...this.described(source, aggregate), value: last?.mean ?? null, stale,
-        when: stale ? ago(Math.max(time, last?.time ?? 0)) : `${title} of ${duration(this.drawn!.bucket)}`,
+        when: age || `${title} of ${duration(this.drawn!.bucket)}`, behind: age || undefined,
         ...last && this.leadingTo(source, last.mean, last.time) };
     });
   }
@@ -210,6 +263,10 @@ class PartLoader {
   private nameOf(time: number, period: string) {
     const [start] = periodAround(now(), period), [, present, former] = PERIODS[period];
     return time >= start ? present : time >= periodAround(start - 1, period)[0] ? former : periodText(time, period);
+  }
+
+  private timeText(time: number, withDay = periodAround(time, "1d")[1] <= now()) {
+    return (withDay ? `${this.nameOf(time, "1d")} ` : "") + moment(time).slice(11, 16);
   }
 
   // Loads the part of the period before that matches the present one up to `until`. That changes
@@ -232,28 +289,30 @@ class PartLoader {
     await this.course.load(selectionOf(this.part, this.options), [from, to], end - start, view);
 
     const aggregate = view.aggregate || "mean", range: Range = [from, periodAround(to, period)[1]];
-    const title = ["increase", "sum", "integral"].includes(aggregate) ? "" : `${await this.titleOf(aggregate)} `;
+    const title = ["increase", "sum", "integral"].includes(aggregate) ? "" : await this.titleOf(aggregate);
     const [formerStart] = periodAround(start - 1, period), isTotal = AS_BARS.includes(aggregate);
-    const all = this.timesOfSources().map(([source, newest]) => {
+    // A counter has counted only up to its newest reading, and so has a formula of counters.
+    const endOf = (newest: number) => (aggregate === "increase" || sample.period ? Math.min(time, newest) : time);
+    const common = endOf(newestOf(this.readings)), slack = Math.max(0, common - start) / 50;
+    const all = this.timesOfSources().map(({ source, newest, roughly, silent }) => {
       const points = this.pointsOf(source), last = lastOf(points), isPresent = last?.time === start;
-      // The readings of a formula with a period are dated to its start, so they tell no silence.
-      const silent = !sample.period && !sample.ofView && newest > -Infinity && isSilent(sample, newest);
       const former = points.find(point => point.time === formerStart), bucket = (range[1] - from) / count;
+      const own = endOf(newest), lags = common - own > slack, name = last ? this.nameOf(last.time, period) : presentName;
+      const until = last && !silent && own > last.time &&
+        Math.min(time, periodAround(last.time, period)[1]) - own > Math.max(slack, SILENCE_MIN) &&
+        `until ${this.timeText(own, bucket < 2 * DAY ? false : undefined)}`;
       const shown: TileValue = { ...this.described(source, aggregate), value: last?.mean ?? null,
-        when: last ? title + this.nameOf(last.time, period) : presentName, stale: !isPresent || silent,
+        when: [last && title, name, until].filter(Boolean).join(" "), stale: silent || !last,
+        behind: !isPresent ? name : lags && until || undefined,
         remark: silent ? `last reading ${ago(newest)}` : isPresent ? undefined : `nothing ${presentName} yet`,
         course: points.length < (isTotal ? 1 : 2) ? undefined : isTotal ? { form: "bars", marks: marksOf(points), range, bucket }
           : { form: sample.kind === "direction" ? "dots" : "line", marks: marksOf(points), range: [points[0].time, range[1] - bucket], bucket } };
-      if (shown.stale || !former || sample.kind === "direction") return { shown, source };
+      if (silent || !isPresent || !former || sample.kind === "direction") return { shown, source };
       shown.remark = `${formerName}: ${measuredAll([former.mean], shown.unit)[0]}`;
       // A series that began in the period before may lack the part that we would compare.
-      return { shown, source, comparable: points[0].time < formerStart };
+      return { shown, source, comparable: points[0].time < formerStart && own > start && !lags && !roughly };
     });
-    if (all.some(each => each.comparable)) {
-      // A counter has counted only up to its newest reading.
-      await this.loadEarlier(view, period,
-        aggregate === "increase" ? Math.min(time, Math.max(start, newestOf(this.readings))) : time);
-    }
+    if (all.some(each => each.comparable)) await this.loadEarlier(view, period, common);
     return all.map(({ shown, source, comparable }) => {
       // A note says that readings are missing, or that a formula cannot be divided there.
       const [same] = comparable && !this.earlier.note ? this.pointsOf(source, this.earlier) : [];
@@ -294,15 +353,15 @@ export class TileLoader {
       if (axis !== axisOf(field)) plans.push(await plan(axis));
     }
     const notes = unknown.map(each => `No stream "${each.stream}" with a field "${each.name}" is known here.`);
-    const found = await Promise.all(plans.flatMap(each => each.parts).map(async part => {
+    const found = await Promise.all(plans.flatMap(({ parts, usual }) => parts.map(async part => {
       const axis = axisOf(part.sample), key = JSON.stringify([part.field.stream, part.field.name, axis]);
       const loader = this.parts.get(key) ?? new PartLoader(options, signal);
       this.parts.set(key, loader);
-      const values = (await loader.load(part, thorough))
+      const values = (await loader.load(part, usual, thorough))
         .filter(each => axisOf(each.field) === axis && !subject.hide?.includes(lineId(part, each)));
       notes.push(loader.note, ...values.map(each => disputeWarning(each.field)));
       return values;
-    }));
+    })));
     this.notes = [...new Set(notes)].filter(Boolean);
     this.courseNotes = [...new Set([...this.parts.values()].map(({ course }) => course.note))]
       .filter(each => each && !this.notes.includes(each));
