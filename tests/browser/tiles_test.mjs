@@ -196,7 +196,7 @@ scenario('tiles guess counters, compare like with like, and know who sleeps', as
     ['Sum', 'stream=both&field=value&aggregate=last', /^14,0\d\d kWh\n\d hours ago\n/],
     ['Fee', 'stream=fee&field=value', /^\d\.\d\d €\ntoday\nyesterday: 9.88 €$/],
     ['Plugs', 'stream=plug&field=energy&group=', /^2\d(\.\d+)? kWh\ntoday\n±0 vs/],
-    ['Meters', 'stream=grid&field=energy&with=solar&with_field=yield', /kWh\n±0\n8 kWh\n/],
+    ['Meters', 'stream=grid&field=energy&with=solar&with_field=yield', /kWh\n±0\n8 kWh\nuntil 08:00\n$/],
     ['Dead', 'stream=dead&field=energy', /\ntoday\nlast reading \d hours ago$/],
     // In the first days of a month, the meter has not been read in it.
     ['Gas', 'stream=bill&field=value&period=1mo', gasRead > MONTH + HOUR && gasRead - MONTH < MONTH - LAST_MONTH

@@ -43,10 +43,10 @@ function changeOf({ value, before, unit, aggregate }: TileValue, text: string) {
 function itemOf(shown: TileValue & { name: string }, text: string, shared: boolean, usualWhen?: string) {
   const { name, value, unit, when, stale, behind, course, before, remark, field } = shown;
   const suffix = symbol(unit) && text.endsWith(` ${symbol(unit)}`) ? ` ${symbol(unit)}` : "";
-  const apart = shared && (stale || Boolean(behind)), compares = before && !stale && !apart && isNumber(shown);
+  const apart = shared && (stale || (Boolean(behind) && when !== usualWhen)), compares = before && !stale && !apart && isNumber(shown);
   const reading = [h("b", { title: isNumber(shown) ? measured(Number(value), unit) : text },
     text.slice(0, text.length - suffix.length), suffix && h("small", {}, suffix)),
-  (!shared || apart) && h("span", { class: "tile-when" }, !shared ? when : behind ?? (when === usualWhen ? remark ?? when : when))];
+  (!shared || apart) && h("span", { class: "tile-when" }, !shared ? when : when === usualWhen ? remark ?? when : behind ?? when)];
   const item = h("li", { class: stale && "stale" },
     shared ? [h("span", { class: "tile-name", title: name }, name), reading]
       : h("div", { class: "tile-value" }, reading),
@@ -77,7 +77,8 @@ export function tile(life: Page, params: URLSearchParams, title: Node,
       throw error;
     }));
     if (life.signal.aborted) return;
-    const texts = textsOf(all), shared = all.length > 1, fresh = all.filter(each => !each.stale && !each.behind);
+    const texts = textsOf(all), shared = all.length > 1, live = all.filter(each => !each.stale);
+    const fresh = live.some(each => !each.behind) ? live.filter(each => !each.behind) : live;
     list.classList.toggle("several", shared);
     list.style.setProperty("--series", String(all.length));
     if (shared) list.tabIndex = 0;  // it may scroll

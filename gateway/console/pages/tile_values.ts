@@ -23,7 +23,7 @@ export interface TileValue extends Described {
   unit: string;
   when: string;  // such as "just now" or "this month"
   stale: boolean;
-  behind?: string;  // says briefly that it is about another time than the tile's other values
+  behind?: string;  // `when` in short, if the value is not about now
   course?: Course;
   before?: { value: number; when: string };  // is comparable with `value`
   remark?: string;  // stands in for that
@@ -303,7 +303,7 @@ class PartLoader {
         `until ${this.timeText(own, bucket < 2 * DAY ? false : undefined)}`;
       const shown: TileValue = { ...this.described(source, aggregate), value: last?.mean ?? null,
         when: [last && title, name, until].filter(Boolean).join(" "), stale: silent || !last,
-        behind: !isPresent ? name : lags && until || undefined,
+        behind: !isPresent ? name : until || undefined,
         remark: silent ? `last reading ${ago(newest)}` : isPresent ? undefined : `nothing ${presentName} yet`,
         course: points.length < (isTotal ? 1 : 2) ? undefined : isTotal ? { form: "bars", marks: marksOf(points), range, bucket }
           : { form: sample.kind === "direction" ? "dots" : "line", marks: marksOf(points), range: [points[0].time, range[1] - bucket], bucket } };
