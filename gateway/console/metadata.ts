@@ -39,8 +39,7 @@ export function loadMetadata(anew = false) {
   return (loading = mine);
 }
 
-export const entriesOfStream = (stream: string) =>
-  [...entries.values()].flat().filter(entry => entry.stream === stream);
+export const allEntries = () => [...entries.values()].flat();
 
 // Returns the rows that apply to a field of a sensor, the most specific one last.
 const entriesOf = (stream: string, node: string, tags: Tags, field: string) =>
@@ -83,7 +82,7 @@ export const describedStreams = () =>
   [...entries.values()].flatMap(([{ stream, field }]) => (field ? [] : stream));
 
 export const knownRooms = () =>
-  [...new Set([...entries.values()].flat().flatMap(entry => entry.room ?? []))].sort();
+  [...new Set(allEntries().flatMap(entry => entry.room ?? []))].sort();
 
 // Returns the rows that retire a sensor. There are none for a sensor in service.
 export function retirementsOf(stream: string, node: string, tags: Tags) {

@@ -6,7 +6,7 @@ import { h } from "./dom";
 import { symbol } from "./format";
 import { inputUnitChoice } from "./input_unit";
 import {
-  Entry, entriesOfStream, fieldLabel, knownRooms, loadMetadata, retirementsOf, sensorLabel, sensorRoom,
+  Entry, allEntries, fieldLabel, knownRooms, loadMetadata, retirementsOf, sensorLabel, sensorRoom,
 } from "./metadata";
 import { Sensor, keyOf, titleOf } from "./sensor_list";
 import { meets, tagsId } from "./tags";
@@ -21,8 +21,9 @@ const MEMBERS: Record<string, string> =
   { label: "Name", unit: "Unit", kind: "Kind", states: "States", position: "First on the card", room: "Room" };
 const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b);
 
-const rowsOf = ({ stream, device, tags }: Scope, all = entriesOfStream(stream)) => all
-  .filter(entry => entry.device === device && tagsId(entry.tags) === tagsId(tags));
+const sameScope = (a: Scope, b: Scope) =>
+  a.stream === b.stream && a.device === b.device && tagsId(a.tags) === tagsId(b.tags);
+const rowsOf = (scope: Scope, all = allEntries()) => all.filter(entry => sameScope(entry, scope));
 function membersOf(scope: Scope, field: string, names: string[], all?: Entry[]) {
   const row = rowsOf(scope, all).find(entry => entry.field === field);
   return Object.fromEntries(names.map(name => [name, row?.[name as keyof Entry] ?? null]));
@@ -49,17 +50,15 @@ const showMembers = (members: object) => Object.entries(members).map(([name, val
 // The changes that one dialog makes, which its notice can undo.
 class Edit {
   private readonly steps: { scope: Scope; field: string; before: object; after: object }[] = [];
-  private readonly seen: Entry[];
+  private readonly seen = allEntries();
 
   // `what` is a text such as "the field power". Call it when the dialog opens.
-  constructor(stream: string, private readonly what: string) {
-    this.seen = entriesOfStream(stream);
-  }
+  constructor(private readonly what: string) {}
 
   // Saves only the members that the user has changed, and asks if somebody else has changed them, too.
   async save(scope: Scope, field: string, wanted: object) {
     const known = Object.assign(membersOf(scope, field, Object.keys(wanted), this.seen),
-      ...this.steps.filter(step => same([step.scope, step.field], [scope, field])).map(step => step.after));
+      ...this.steps.filter(step => step.field === field && sameScope(step.scope, scope)).map(step => step.after));
     const changes = Object.entries(wanted).filter(([name, value]) => !same(value, known[name]));
     if (!changes.length) return;
     const after = Object.fromEntries(changes);
@@ -134,7 +133,7 @@ function fieldForm(field: Field, sensor?: Scope) {
     labelled("Unit", unit, "Values stay as they are. Of the sinks, only Home Assistant gets it."),
     labelled("Kind", kind), labelled("Applies to", scopes), names, ofInput.element,
     h("label", { class: "row" }, first, "Show first on the card"));
-  const edit = new Edit(field.stream, `the field ${fieldLabel(field)}`);
+  const edit = new Edit(`the field ${fieldLabel(field)}`);
 
   async function saveRows() {
     const scope = scopes.value === "sensor" ? sensor! : whole;
@@ -158,10 +157,9 @@ function fieldForm(field: Field, sensor?: Scope) {
 
   async function submit() {
     await saveRows();
-    const inInput = await ofInput.submit();
-    await edit.finish("The field is saved.");
-    // Readings keep the unit that their input has given them, so this has no Undo.
-    if (inInput) notify(inInput);
+    const all = ofInput.chosen();
+    for (const each of all) await edit.save(each, field.name, { unit: unit.value.trim() || null });
+    await edit.finish(all.length ? `The field is saved, and all ${all.length} sensors have its unit.` : "The field is saved.");
   }
   return { element, submit };
 }
@@ -180,7 +178,7 @@ export function editSensor(sensor: Sensor, changed: () => unknown) {
   const name = h("input", { value: given, maxlength: 64,
     placeholder: words.find(word => word.from !== "given" && word.text !== place)?.text });
   const room = h("input", { value: place, maxlength: 64, placeholder: tags.room, list: "known-rooms" });
-  const edit = new Edit(stream, `the sensor ${titleOf(sensor)}`);
+  const edit = new Edit(`the sensor ${titleOf(sensor)}`);
   ask({
     title: `Edit ${titleOf(sensor)}`, action: "Save", subject: sensor.id,
     body: [labelled("Name", name), labelled("Room", room, "Cards, alerts and messages use both."),

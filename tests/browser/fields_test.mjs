@@ -155,26 +155,31 @@ scenario('a computed value takes any name', async (fleet, browser) => {
   }
 }, ALONE);
 
-scenario('all sensors of an input get a unit, also a later one', async (fleet, browser) => {
+scenario('all sensors of an input get a unit, and then another', async (fleet, browser) => {
   const gateway = await fleet.gateway({ toml: `[[input]]\nid = "plugs"\ntype = "mqtt"
     url = "mqtt://${HOST}:${fleet.port}"\ntopics = ["plugs/+"]` });
-  const hasUnit = (name, unit) => eventually(async () => {
-    fleet.run('mosquitto_pub', '-h', HOST, '-p', `${fleet.port}`, '-t', `plugs/${name}`, '-m', '{"power": 7}');
-    const { rows } = await gateway.get('v1/fields');
-    return rows.some((row) => `${[row[0], row[1], row[3]]}` === `plugs/${name},power,${unit}`);
-  });
-  for (const name of ['oven', 'kettle']) await hasUnit(name, '');
-  const page = await browser.open(gateway.url, BERLIN);
-  await openSensor(page, gateway, 'plugs/oven');
-  await click(page, 'Edit the field power');
-  await control(page, 'Unit').fill('W');
-  await page.getByLabel('all sensors of the input plugs').check();
-  await look(page, 'input');
-  await confirm(page, 'Save');
-  await shows(page, '#notice span', /Each sensor of plugs gets the unit/);
-  for (const name of ['kettle', 'later']) await hasUnit(name, 'W');
-  await openSensor(page, gateway, 'plugs/later');
-  await shows(page, '.chart h2', /^power W/);
+  for (const name of ['oven', 'kettle', 'lamp']) {
+    await eventually(async () => {
+      fleet.run('mosquitto_pub', '-h', HOST, '-p', `${fleet.port}`, '-t', `plugs/${name}`, '-m', '{"power": 7}');
+      return (await gateway.get('v1/fields')).rows.some(([stream]) => stream === `plugs/${name}`);
+    });
+  }
+  await gateway.write([`heater power=7 ${START}`]);
+  const page = await browser.open(gateway.url, BERLIN), cards = await browser.open(gateway.url, BERLIN);
+  const plugsHave = (unit) => eventually(async () => assert.deepEqual(
+    (await cards.locator('.sensor-main b').allTextContents()).map((text) => text.replace(/\s/, ' ')).sort(),
+    ['7', ...Array(3).fill(`7 ${unit}`)]));
+  for (const [name, unit] of [['oven', 'W'], ['kettle', 'kW']]) {
+    await openSensor(page, gateway, `plugs/${name}`);
+    await click(page, 'Edit the field power');
+    await control(page, 'Unit').fill(unit);
+    await page.getByLabel('all 3 sensors of the input plugs').check();
+    if (unit === 'W') await look(page, 'input');
+    await confirm(page, 'Save');
+    await plugsHave(unit);
+  }
+  await click(page, 'Undo');
+  await plugsHave('W');
 });
 
 scenario('databases show only where they differ', async (fleet, browser) => {
