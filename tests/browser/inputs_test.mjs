@@ -270,6 +270,7 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await click(page, 'Edit the input mains');
   await enter(page, { For: 'Only mast' });
   await click(page, 'Remove');
+  await page.getByLabel(/^Retire /).check();
   await click(page, 'Remove the input');
   await shows(page, cell('mains', 'State'), ['Removed here']);
   await look(page, 'removed');
@@ -279,6 +280,7 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await page.goto(`${gateway.url}#/device?id=${mast.id}&tab=sensors`);
   await click(page, 'Restore the input mains');
   await click(page, 'Restore the input');
+  await click(page, 'Bring back');
   await shows(page, cell('mains', 'State'), ['OK']);
   await click(page, 'Edit the input mains');
   await click(page, 'Remove');
@@ -496,6 +498,24 @@ scenario('a retained number makes a card, once', async (fleet, browser) => {
   await shows(page, '.sensor-main b', /2\.5/);
   assert.deepEqual(await values(home,
     "SELECT value FROM samples WHERE stream GLOB 'cistern/*' ORDER BY 1"), ['2.5', '71.5']);
+
+  // Nor does another input, which says so, and brings back the sensors of the former one.
+  await click(page, 'Edit the input mqtt');
+  await click(page, 'Remove');
+  for (const name of ['level', 'pressure']) await page.getByLabel(`Retire cistern/${name}`).check();
+  await click(page, 'Remove the input');
+  await shows(page, '.sensors .placeholder strong', ['All sensors are retired']);
+  await click(page, 'Add a sensor');
+  await choose(page, 'MQTT messages');
+  await test({ Name: 'yard', 'MQTT broker': broker.url, Topics: 'cistern/+' }, /^It works/);
+  await shows(page, '.input-result .caution', /read before, even through a removed input, waits for its next message/);
+  await click(page, 'Save');
+  await page.getByLabel('Bring back cistern/pressure').uncheck();
+  await look(page, 'bring-back');
+  await click(page, 'Bring back');
+  await shows(page, '.sensor-main b', ['71.5']);
+  broker.retain('cistern/level', 70);
+  await shows(page, '.sensor-main b', ['70']);
 }, { alone: true });
 
 scenario('a long test begins with its reading, and names its port once', async (fleet, browser) => {

@@ -94,7 +94,7 @@ export function inputList(
         isWhole && button("Edit", () => edit(name), { "aria-label": `Edit the input ${name}` }),
         isWhole && mayTest &&
           button("Test", () => edit(name, true), { "aria-label": `Test the input ${name}` }),
-        (removed || defined?.overrides) && button("Restore", () => restoreInput(id, name, saved),
+        (removed || defined?.overrides) && button("Restore", () => restoreInput(id, name, Boolean(removed), saved),
           { "aria-label": `Restore the input ${name}` }),
         mayRestart && described && row.type && button("Restart",
           () => page.attempt("command", () => runCommand([id], onCommand, "restart-input", name)),

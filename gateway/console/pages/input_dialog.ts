@@ -95,12 +95,12 @@ const DEVICES_ASKED_MAX = 50;
 
 // Returns the sensors that the input `name` may read on these devices. With `scope`, it leaves out
 // the devices whose input of that name has another origin.
-async function sensorsOfInput(name: string, devices: Device[], scope: string) {
+async function sensorsOfInput(name: string, devices: Pick<Device, "node">[], scope: string, retired = false) {
   const found: { sensor: Sensor; certain: boolean }[] = [];
   for (const { node } of devices.slice(0, DEVICES_ASKED_MAX)) {
     const [{ inputs: all }, sensors] = await Promise.all(
       [loadDefinitions(`device:${node}`), loadSensors({ node }, new AbortController().signal)]);
-    for (const sensor of sensors.filter(each => !each.retired)) {
+    for (const sensor of sensors.filter(each => each.retired === retired)) {
       const { inputs, certain } = inputsOf(sensor, all);
       if (inputs.some(each => each.name === name && (!scope || each.scope === scope))) {
         found.push({ sensor, certain });
@@ -108,6 +108,32 @@ async function sensorsOfInput(name: string, devices: Device[], scope: string) {
     }
   }
   return found;
+}
+
+const sensorChoices = (boxes: Map<HTMLInputElement, Sensor>, verb: string, withDevices: boolean) =>
+  h("div", { class: "sensor-choices" }, [...boxes].map(([box, sensor]) =>
+    h("label", { class: "row" }, box, h("span", {}, `${verb} ${titleOf(sensor)}`,
+      withDevices && muted(` ${nameOf(sensor.node)}`)))));
+const ticked = (boxes: Map<HTMLInputElement, Sensor>) =>
+  [...boxes].filter(([box]) => box.checked).map(([, sensor]) => sensor);
+
+// A retired sensor would stay hidden, even when the new input `name` delivers its readings.
+async function offerRetired(name: string, devices: Pick<Device, "node">[], changed: () => unknown) {
+  // Without this offer, Overview still lists them under Retired.
+  const found = await sensorsOfInput(name, devices, "", true).catch(() => []);
+  if (!found.length) return;
+  const boxes = new Map(found.map(({ sensor }) => [h("input", { type: "checkbox", checked: true }), sensor]));
+  ask({
+    title: "Bring back retired sensors?", action: "Bring back", secret: true,
+    body: [h("p", {}, `${name} may read these sensors. A retired one has no card and no alerts, even if it reports.`),
+      sensorChoices(boxes, "Bring back", devices.length > 1)],
+    async submit() {
+      const back = ticked(boxes);
+      await setRetired(back, false);
+      changed();
+      if (back.length) notify(`${count(back.length, "sensor is", "sensors are")} back.`);
+    },
+  });
 }
 
 class InputDialog {
@@ -342,6 +368,7 @@ class InputDialog {
       warnings = await this.post("v1/inputs", scopes, definition);
     }
     this.done(`${name} is saved.`, warnings);
+    if (!this.edited) void offerRetired(name, this.target.devices, this.saved);
   }
 
   private async post(path: string, scopes: string[], body: object) {
@@ -384,9 +411,7 @@ class InputDialog {
         [h("input", { type: "checkbox", checked: certain }), sensor]));
       fill(offer, found.length > 0 && [
         muted("A sensor that is not retired shows as silent, and its rules go on."),
-        h("div", { class: "sensor-choices" }, [...boxes].map(([box, sensor]) =>
-          h("label", { class: "row" }, box, h("span", {}, `Retire ${titleOf(sensor)}`,
-            devices.length > 1 && muted(` ${nameOf(sensor.node)}`)))))],
+        sensorChoices(boxes, "Retire", devices.length > 1)],
       devices.length > DEVICES_ASKED_MAX &&
         muted(`This list covers the first ${DEVICES_ASKED_MAX} devices.`));
     };
@@ -398,8 +423,7 @@ class InputDialog {
       body: [h("p", {}, "Its sensors are no longer read. Their readings stay."),
         targets.length > 1 && field("From", from), offer],
       submit: async () => {
-        // Retire only the sensors that the user has ticked in the list.
-        const retiring = [...boxes].filter(([box]) => box.checked).map(([, sensor]) => sensor);
+        const retiring = ticked(boxes);
         const warnings = await this.change("v1/inputs/remove", targets[from.selectedIndex].scopes[0], { name });
         await setRetired(retiring, true, [...boxes.values()]);
         this.dialog.close();
@@ -448,7 +472,7 @@ export async function editInput(id: string, edited: Defined, saved: () => unknow
 }
 
 // Asks whether to undo the change or the removal of an input for the device `id`.
-export function restoreInput(id: string, name: string, saved: () => unknown) {
+export function restoreInput(id: string, name: string, removed: boolean, saved: () => unknown) {
   ask({
     title: `Restore ${name}`, action: "Restore the input", secret: true,
     body: h("p", {}, `This discards what was changed here for ${nameOf(id)}. The input runs again ` +
@@ -457,6 +481,7 @@ export function restoreInput(id: string, name: string, saved: () => unknown) {
       await dropOverride([`device:${id}`], name);
       notify(`${name} is restored.`);
       saved();
+      if (removed) void offerRetired(name, [{ node: id }], saved);
     },
   });
 }
