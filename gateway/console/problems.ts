@@ -27,6 +27,9 @@ const level = ({ severity }: Problem) =>
   h("span", { class: `badge ${severity}` }, SEVERITIES[severity]);
 
 const causeOf = ({ cause }: Problem) => foreignProse(withLocalTimes(cause));
+// A gateway begins an alarm with its sensor, and with the device where that is needed.
+const namesItsSource = ({ code }: Problem) =>
+  code === "rule_firing" && members.get(status.self)?.role === "gateway";
 
 // Returns the problems in full, with their advice. With `named`, each begins with its device.
 export function problemList(problems: Problem[], named = !isAlone()) {
@@ -34,7 +37,7 @@ export function problemList(problems: Problem[], named = !isAlone()) {
     const [href, place] = placeOf(problem);
     const isHere = isLimited() || location.hash.startsWith(href);
     return h("li", {}, level(problem),
-      h("p", {}, named && [linkTo(problem.node), " "], causeOf(problem), since(problem),
+      h("p", {}, named && !namesItsSource(problem) && [linkTo(problem.node), " "], causeOf(problem), since(problem),
         muted(prose(problem.advice))),
       !isHere && h("a", { class: "problem-place", href }, place));
   }));
@@ -58,7 +61,8 @@ function lineOf(alike: Problem[], unfold: () => void) {
   const [first] = alike, [href, place] = placeOf(first);
   if (alike.length === 1) {
     return h("li", {}, level(first),
-      h("p", {}, !isAlone() && [h("b", {}, nameOf(first.node)), " "], causeOf(first), since(first)),
+      h("p", {}, !isAlone() && !namesItsSource(first) && [h("b", {}, nameOf(first.node)), " "],
+        causeOf(first), since(first)),
       !isLimited() && h("a", { class: "problem-place whole", href }, place));
   }
   // The status lists only the most urgent problems, but the state of every device.

@@ -155,6 +155,17 @@ scenario('search, filter and pages reach any of a thousand sensors', async (flee
   await shows(page, '.sensor-group h2', ['Needs attention ', 'climate 998']);
 }, { alone: true });
 
+scenario('an alarm names its device once', async (fleet, browser) => {
+  const gateway = await fleet.gateway(), pond = await fleet.agent('pond');
+  const page = await browser.open(gateway.url, { timezoneId: 'Europe/Berlin' });
+  gateway.dunlin('rule', 'add', 'deep', 'cellar.water > 1');
+  await eventually(async () => {
+    await pond.say('cellar water=2');
+    return (await gateway.get('v1/status')).attention === 1;
+  });
+  await shows(page, '.problems p', /^pond(?![^]*pond)[^]*The rule deep fires/);
+});
+
 scenario('each problem links to its cause, and equal ones share a line', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const page = await browser.open(gateway.url);
