@@ -246,7 +246,7 @@ scenario("a device's header is readable on a phone", async (fleet, browser) => {
 
 scenario('the console turns on the tables of devices', async (fleet, browser) => {
   const gateway = await fleet.gateway();
-  const [pond, well] = [await fleet.agent('pond'), await fleet.agent('well')];
+  const [pond, well] = [await fleet.agent('pond', { cuttable: true }), await fleet.agent('well')];
   await fleet.agent('mast', { toml: '[manage]\nenabled = false' });
   const page = await browser.signedIn(gateway, { path: '#/sql', timezoneId: 'Europe/Berlin' });
   const LACKING = '.without-tables p';
@@ -257,7 +257,7 @@ scenario('the console turns on the tables of devices', async (fleet, browser) =>
     await click(page, 'Run the statement');
     await page.locator('dialog').waitFor({ state: 'detached' });
   }
-  const limitsAt = (device) => device.dunlin('sql', 'SELECT * FROM limits');
+  const limitsAt = (device) => device.dunlin('sql', 'SELECT * FROM limits ORDER BY room');
   const hasRow = (device) => eventually(() => assert.match(limitsAt(device), /cellar +12/));
 
   await write('CREATE TABLE limits(room TEXT PRIMARY KEY, most INTEGER)');
@@ -282,6 +282,18 @@ scenario('the console turns on the tables of devices', async (fleet, browser) =>
   await well.start();
   await hasRow(well);
   await hasRow(await fleet.agent('barn'));
+  await shows(page, LACKING, [DEAF]);
+
+  // Without tables, a device shows no stale rows, and it keeps the write that it could not send.
+  const keepTables = (value) => gateway.dunlin('setting', 'set', 'pond', `tables.enabled=${value}`);
+  pond.link.cut();
+  pond.dunlin('sql', "INSERT INTO limits VALUES ('attic', 30)");
+  keepTables(false);
+  await pond.link.restore();
+  await eventually(() => assert.throws(() => limitsAt(pond), /keeps no tables/));
+  gateway.dunlin('sql', "UPDATE limits SET most = 13 WHERE room = 'cellar'");
+  keepTables(true);
+  for (const node of [pond, gateway]) await eventually(() => assert.match(limitsAt(node), /attic +30\s+cellar +13/));
   await shows(page, LACKING, [DEAF]);
 
   gateway.dunlin('token', 'add', 'baker', '--read', '--label', 'bakery');

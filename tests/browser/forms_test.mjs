@@ -40,6 +40,24 @@ async function newRule(page, name, limit) {
 }
 
 const CASES = {
+  async "typed hours and days get the browser's zone"({ page, gateway }) {
+    const QUERY = "every 5m SELECT t FROM air('1d') WHERE t > 99";
+    for (const [name, typed, saved] of [
+      ['day', 'air.t > 99 between 08:00 and 17:00', 'air.t > 99 between 08:00 and 17:00 in Europe/Berlin'],
+      ['work', 'air.t * 2 > 99 on Mon-Fri', '= air.t * 2 > 99 on Mon-Fri in Europe/Berlin'],
+      ['daily', QUERY, QUERY.replace("'1d'", "'1d', 'Europe/Berlin'")],
+    ]) {
+      await newRule(page, name, '30');
+      const preview = page.waitForResponse((each) => new URL(each.url()).searchParams.get('condition') === typed);
+      await control(page, 'Condition').fill(typed);
+      assert.match((await preview).url(), /timezone=Europe%2FBerlin/);
+      assert((await preview).ok());
+      await confirm(page, 'Save rule');
+      assert.equal(await conditionOf(gateway, name), saved);
+      await other(gateway, 'DELETE', `rules/${name}`);
+    }
+  },
+
   async 'one time alone gives a rule hours up to midnight'({ page, gateway }) {
     await newRule(page, 'night', '30');
     await control(page, 'Only from').fill('22:00');
