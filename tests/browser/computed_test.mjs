@@ -236,15 +236,15 @@ scenario('a sleeping inverter counts as 0, and the form keeps that', async (flee
   const gateway = await fleet.gateway({ name: 'home' });
   await gateway.write(minutes(START - 4 * HOUR, 240, (time, n) => [`air t=20,h=50,dew_point=9 ${time}`,
     ...(n < 60 ? [`solar watts=300 ${time}`, `grid watts=200 ${time}`]
-      : [`grid watts=${n < 62 ? 200 : 500} ${time}`])]));
+      : [`grid watts=600 ${time}`])]));
   const page = await browser.open(`${gateway.url}#/explore`);
   await click(page, 'Add a computed value');
   await choose(page, 'Field 1', 'solar · watts');
   await choose(page, 'Field 2', 'grid · watts');
-  await describes(page, /from 500 to 800,/);
+  await describes(page, /from 500 to 500,/);
   const zero = page.getByLabel('Counts as 0 while silent').first();
   await zero.check();
-  await describes(page, /from 500 to 500,/);
+  await describes(page, /from 500 to 600,/);
   await control(page, 'Name').fill('Dew point');
   await look(page, 'inverter-form');
   await confirm(page, 'Save');
