@@ -96,7 +96,7 @@ scenario('SQL lets no zone and no view surprise its user', async (fleet, browser
     await click(dialog, 'Cancel');
   }
   await run(page, "DELETE FROM gauge WHERE time = time_of('2026-01-07 14:00', 'Europe/Berlin')");
-  await shows(page, 'dialog', /1 reading.*time >= 2026-01-07 14:00:00/s);
+  await shows(page, 'dialog', /1 reading.*time = 2026-01-07 14:00:00/s);
   assert.doesNotMatch(await dialog.textContent(), /UTC/);
   await click(dialog, 'Cancel');
 
@@ -120,7 +120,7 @@ scenario('SQL lets no zone and no view surprise its user', async (fleet, browser
     await assert.rejects(joined(`gauge('1d') b ${on}`), /give both one zone, as in air\('1d', 'Europe\/Berlin'\)/);
   for (const rest of ["gauge('1d', 'Europe/Berlin') b USING (time)", "gauge('1d', 'Europe/Paris') b USING (time)",
     "gauge('1d') b ON date(a.time) = date(b.time)"]) assert.deepEqual(await joined(rest), [[2]]);
-  assert.deepEqual(await joined("gauge('1h') b ON a.time = date_trunc('day', b.time)"), [[3]]);
+  assert.deepEqual(await joined("gauge b ON a.time = date_trunc('day', b.time)"), [[3]]);
   await gateway.sql("CREATE VIEW utc AS SELECT time, mm FROM gauge('1d')");
   await refuses(page, "SELECT * FROM utc JOIN gauge('1d') USING (time)", 'Buckets in UTC never begin with those in ' +
     "Europe/Berlin; give both one zone, as in air('1d', 'UTC'), or write date(a.time) = date(b.time).");
