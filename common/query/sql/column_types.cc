@@ -149,7 +149,7 @@ std::optional<Operand> time_column(const std::string& table, std::span<const Ope
       (table == "series" ? bucket->empty() : !is_table_function(table) && *bucket == "all");
   if (bucket != nullptr && (table == "series" || !is_table_function(table)) &&
       names_long_buckets(*bucket))
-    time.layout = kLongBucket;
+    time.is_long_bucket = true;
   return time;
 }
 
@@ -190,7 +190,7 @@ class ColumnFinder {
       if (computed != nullptr && time->type.zone.empty()) time->type.zone = computed->zone;
       if (computed != nullptr && arguments.empty() &&
           names_long_buckets(computed->traits(context_).value_or(ComputedValue::Traits()).period))
-        time->layout = kLongBucket;
+        time->is_long_bucket = true;
       return time;
     }
     if (!is_function) return of_stream(table, *stream, arguments, name);

@@ -28,7 +28,5 @@ bool zones_differ(const std::string& a, const std::string& b);
 // argument of a table, and by that of time_bucket() or date_trunc().
 bool names_long_buckets(const std::string& argument);
 bool exceeds_hour(const std::string& width);
-// The Operand::layout of a time that begins such a bucket.
-inline constexpr char kLongBucket[] = "long bucket";
 
 }  // namespace dunlin::query

@@ -119,6 +119,7 @@ Operand Operand::either(const Operand& a, const Operand& b) {
                    : second.is_time() && a.type.zone != b.type.zone ? kVaryingZone
                                                                     : first.type.zone;
   both.layout = common(a.layout, b.layout);
+  both.is_long_bucket = a.is_long_bucket && b.is_long_bucket;
   both.words = a.words;
   both.words.insert(b.words.begin(), b.words.end());
   both.namesake = a.namesake ? a.namesake : b.namesake;
@@ -518,7 +519,7 @@ Operand Operands::call(std::size_t at) {
     const Operand width = item(list[0]), time = item(list[1]);
     Operand start = Operand::time_in(zone.empty() && time.is_time() ? time.type.zone : zone);
     const bool has_origin = list.size() > (zone.empty() ? 2U : 3U);
-    if (!has_origin && width.text() && exceeds_hour(*width.text())) start.layout = kLongBucket;
+    start.is_long_bucket = !has_origin && width.text() && exceeds_hour(*width.text());
     return start;
   }
   if (sql_.is_any(at, {"min", "max", "coalesce", "ifnull", "iif", "if"})) {

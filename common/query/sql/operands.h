@@ -39,8 +39,9 @@ struct Operand {
   bool may_be_length = false;  // it is a time only because a length was added to some number
   // The text that a date function makes, with 0 for each digit, such as "0000-00-00"; else "".
   std::string layout = {};
-  bool is_first_time = false;  // it is the `time` of a table such as air('all')
-  WordSources words = {};      // the sources whose words it may have; it may list too many
+  bool is_first_time = false;   // it is the `time` of a table such as air('all')
+  bool is_long_bucket = false;  // it is a time that begins a bucket of over an hour
+  WordSources words = {};       // the sources whose words it may have; it may list too many
   // Set for the `device` or `node` of a stream that has a tag or a field of this name.
   struct Namesake {
     std::string own, author;  // how to spell the stream's own, and the device of a reading
@@ -49,7 +50,7 @@ struct Operand {
   std::optional<Namesake> namesake = {};
 
   // Returns what holds for any such value.
-  Operand varying() const { return {holds, type, {}, false, layout, false, words}; }
+  Operand varying() const { return {holds, type, {}, false, layout, false, is_long_bucket, words}; }
   bool is_time() const { return holds == Holds::time || holds == Holds::time_or_text; }
   bool is_text() const { return holds >= Holds::text; }
   bool is_number() const { return holds >= Holds::number && holds <= Holds::time; }

@@ -151,7 +151,7 @@ class TimeRewrite {
 
   // The days of two zones never begin together, so a join of them would silently be empty.
   Result<void> check_zones(std::size_t at, const Operand& a, const Operand& b) const {
-    if (a.layout != kLongBucket || b.layout != kLongBucket || a.zone() == kVaryingZone ||
+    if (!a.is_long_bucket || !b.is_long_bucket || a.zone() == kVaryingZone ||
         b.zone() == kVaryingZone || !zones_differ(a.zone(), b.zone()))
       return {};
     const auto name = [](const Operand& of) { return of.zone().empty() ? "UTC" : of.zone(); };
