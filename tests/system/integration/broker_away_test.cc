@@ -32,13 +32,13 @@ TEST(BrokerAway, ABacklogLargerThanAnyBufferArrivesNewestFirst) {
   DUNLIN_ASSERT_OK(agent.start());
   ASSERT_TRUE(test::eventually([&] { return agent.events("input_ended").size() == 1; },
                                std::chrono::seconds(60)));
-  const std::string newest =
-      "SELECT ifnull(max(last), 0) FROM segments s JOIN logs l ON l.id = s.log"
-      " WHERE l.track = 1 AND l.node = x'" +
+  // The agent's reports are readings too, but have another track.
+  const std::string own =
+      " FROM segments s JOIN logs l ON l.id = s.log WHERE l.track = 1 AND l.node = x'" +
       agent.node() + "'";
-  ASSERT_TRUE(test::eventually(
-      [&] { return agent.sql_integer("SELECT sum(readings) FROM segments") == kReadings; }));
-  const std::int64_t head = agent.sql_integer(newest);
+  const auto stored = [&] { return agent.sql_integer("SELECT ifnull(sum(readings), 0)" + own); };
+  ASSERT_TRUE(test::eventually([&] { return stored() == kReadings; })) << stored();
+  const std::int64_t head = agent.sql_integer("SELECT ifnull(max(last), 0)" + own);
   EXPECT_GE(head, kReadings / 1000);
   // These readings exceed what the transport, its socket and the agent's queues can hold.
   EXPECT_GT(agent.sql_integer("SELECT sum(length(body)) FROM segments"), 2'000'000);
