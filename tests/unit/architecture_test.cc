@@ -276,6 +276,7 @@ const std::vector<std::pair<std::string, std::string>> kReadsOtherTexts = {
     {"image/packages.cc", " link to "},  // tar
     {"plain_errors.cc", "message."},     // SQLite
     {"plain_errors.cc", "said.find"},
+    {"plain_errors.cc", "named_in(said"},
     {"constraint_errors.cc", "said.find"},
     {"tables/write.cc", "no such table"},
     {"file_version.cc", "SQLite format 3"},
