@@ -174,6 +174,8 @@ export function device(page: Page) {
     fill(content, visit.errors, visit.root);
   }
 
+  const labels = button("Labels", () => page.attempt("labels", () => changeLabels([id])));
+
   function showTitle() {
     const { condition, role, cell } = members.get(id)!;
     const about = isAlone() ? [id === status.self && "this machine"]
@@ -184,8 +186,8 @@ export function device(page: Page) {
         pencil("Rename the device", () => rename(id)),
       badge(condition, CONDITIONS[condition]),
       muted([...about, hasClasses() && known?.class && `class ${known.class}`].filter(Boolean).join(", ")),
-      labelLinks(labelsOf(known)), mayOrder() && takesOrders(members.get(id)!) &&
-        button("Labels", () => page.attempt("labels", () => changeLabels([id]))));
+      labelLinks(labelsOf(known)));
+    labels.hidden = !mayOrder() || !takesOrders(members.get(id)!);
   }
 
   const state = page.task(async () => {
@@ -217,7 +219,7 @@ export function device(page: Page) {
   showTitle();
   fill(page.root,
     h("div", { class: "row spread heading" }, title,
-      h("div", { class: "row" },
+      h("div", { class: "row" }, labels,
         h("a", { class: "button", href: `#/events?node=${id}` }, "Its events"),
         membershipActions(page, id))),
     problems, h("div", { class: "card device-about" }, details, system.element), links, content);
