@@ -108,7 +108,10 @@ for (const phone of [false, true]) {
     await channel.waitFor({ state: 'detached' });
     await shows(page, '.rule-preview', /not have fired|never/);
     await isAccessible(page);
-    if (!phone) await savePicture(page.locator('dialog'), 'shots/rule.png');
+    if (!phone) {
+      await page.setViewportSize({ width: 1440, height: 1304 });  // the pictures need no scrolling
+      await savePicture(page.locator('dialog'), 'shots/rule.png');
+    }
     await confirm('Save rule');
 
     await visit('Storage');
@@ -127,7 +130,6 @@ for (const phone of [false, true]) {
     await eventually(async () => await page.locator('.sensor-trend svg').count() === 25);
     await shows(page, 'h1', ['25 sensors; all is well']);
     if (!phone) {
-      await page.setViewportSize({ width: 1440, height: 1304 });
       await page.locator('.sensor-grid[style="--columns: 5;"]').waitFor();
       await savePicture(page, 'shots/console.png');  // for docs/guides/home.md
     }

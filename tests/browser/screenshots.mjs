@@ -8,10 +8,11 @@ for (const scene of chosen.length ? chosen : ['empty', ...ALONE, 'one', 'thousan
   await withFleet(async (fleet, browser) => {
     const gateway = await scenes[scene](fleet);
     for (const phone of [false, true]) {
-      const page = await browser.open(gateway.url, { phone });
+      const page = await browser.open(gateway.url, { phone, timezoneId: 'Europe/Berlin' });
+      await page.setViewportSize(phone ? { width: 390, height: 844 } : { width: 1440, height: 900 });
       for (const [name, url] of await scenes.pagesOf(gateway)) {
         await scenes.visit(page, name, url);
-        await page.waitForTimeout(700);  // sparklines and counts follow the first contents
+        await page.waitForTimeout(1500);  // sparklines and counts follow the first contents
         for (const colorScheme of ['dark', 'light']) {
           await page.emulateMedia({ colorScheme });
           const path = `shots/${scene}-${name}-${phone ? 'phone' : 'desktop'}-${colorScheme}.png`;
