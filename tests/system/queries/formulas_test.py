@@ -3,7 +3,8 @@
 The model has one row for each second of four days, in one of which Berlin's clocks change.
 DUNLIN_SEED chooses other readings and formulas.
 """
-# check: medium packages=python3-pandas,tzdata
+# check: medium packages=python3-pandas,tzdata -- -m "not long"
+# check: long preset=release packages=python3-pandas,tzdata -- -m long
 import csv
 import io
 import json
@@ -257,6 +258,7 @@ def test_an_answer_says_what_is_partial_or_spread(gate):
         same(f"{stream} on day {number}", (found, warning in said if warning else said), (values, bool(warning) or ""))
 
 
+@pytest.mark.long  # without optimisation, a busy machine needs more than a query's five seconds
 def test_many_readings_are_read_in_windows(gate):
     start, count = BEGIN + 60 * DAY, 700_000
     for first in range(0, count, 50_000):
