@@ -160,9 +160,10 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
 Warnings warnings_of_zones(const std::string& sql, std::span<const Value> parameters,
                            const std::string& zone) {
   const query::SqlOutline outline(query::without_interval_keywords(sql));
-  query::Operands operands(outline, parameters, [](auto, auto, const std::string& name) {
-    return name == "time" ? query::Operand::time_in("") : query::Operand();
-  });
+  query::Operands operands(outline, parameters,
+                           [](const auto&, const auto&, const std::string& name) {
+                             return name == "time" ? query::Operand::time_in("") : query::Operand();
+                           });
   series::ReadSet found;
   (void)query::rewrite_times(outline, operands, &found, false, zone);
   return found.warnings();
