@@ -213,7 +213,7 @@ class Catalog {
     const Boots* boots = nullptr;
     // If the node's certificate was revoked, queries ignore the entries after this one.
     Seq last = kSeqMax;
-    // Orders the logs of a device with points: the clock (Hlc) at which the epoch began. Else 0.
+    // Orders the logs of a device: the clock (Hlc) at which the epoch began. 0 if that is needless.
     std::uint64_t began = 0;
     bool over_quota = false;  // some definitions of the node are left out, perhaps only unused ones
     bool purged = false;      // purged definitions of the epoch are left out
