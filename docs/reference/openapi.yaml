@@ -1718,7 +1718,7 @@ components:
               code: {type: string, enum: [incomplete, approximate, doubled, mixed, uncorrected]}
               text: {type: string}
               finding: {type: string, description: The text without its advice.}
-              advice: {type: string, enum: [buckets, stored, exchange, consumption, fetch, status]}
+              advice: {type: string, enum: [buckets, stored, exchange, consumption, fetch, status, sum]}
         warnings: {type: array, items: {type: string}}
         note: {type: string}
         question: {type: object, nullable: true}

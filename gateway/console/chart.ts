@@ -193,7 +193,8 @@ export class Chart {
           axisLabelWidth: timeTicks ? LABEL_PIXELS : 84,
           ticker: timeTicks ? tickerOf(timeTicks) : Dygraph.dateTicker },
         y: { axisLabelWidth: Math.max(48, 30 + 8 * Math.ceil(Math.min(8, digits))),
-          pixelsPerLabel: 30, drawGrid: !lanes, axisLabelFormatter: lanes ? () => "" : axisLabel,
+          pixelsPerLabel: this.plot.clientHeight < 120 ? 16 : 30,
+          drawGrid: !lanes, axisLabelFormatter: lanes ? () => "" : axisLabel,
           ...(ticks && { ticker: () => ticks.map(([v, label]) => ({ v, label })) }) },
       },
     };

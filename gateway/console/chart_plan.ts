@@ -109,5 +109,5 @@ export function suggestedTitle(lines: Described[], field: Field, { nodes, labels
   const ofCard = shown.length > 1 || selected.length || (computed && label) ? ""
     : [...NAME_KEYS, "room"].map(key => own[key]).find(Boolean) ?? stream;
   const names = given ? [given] : [...selected, ofCard, ...isAlone() ? [] : nodes.map(nameOf), ...labels];
-  return [...new Set([labelsOf(shown), ...names])].filter(Boolean).join(", ");
+  return [...new Set([computed && !label && labelsOf(shown) === "value" ? stream : labelsOf(shown), ...names])].filter(Boolean).join(", ");
 }

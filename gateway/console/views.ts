@@ -3,7 +3,7 @@
 import { Field, Kind, Rows, isLimited, records, request, sql as run } from "./api";
 import { Catalog } from "./chart_query";
 import { listen } from "./fleet";
-import { DAY, count } from "./format";
+import { DAY } from "./format";
 import { changesMetadata, describe, describedStreams, loadMetadata } from "./metadata";
 
 // A view has `sql`, the query after AS. `columns` has the numeric columns and the tags.
@@ -58,19 +58,21 @@ export function views(anew = false) {
   return listed;
 }
 
+const USERS_NAMED = 5;
+
 // Says what fails without a view or a formula, or returns "". `name` has only letters, digits and _.
 export async function usersOf(name: string) {
   // A function or a field may have the same name.
   const word = RegExp(`(?<!(?<!temp)\\.)\\b${name}\\b(?!\\s*\\()`, "i");
-  const { rows } = await run<string[]>(`SELECT 'rule', ifnull(condition, '') FROM tables.fleet_rules
-    UNION ALL SELECT 'panel', ifnull(query, '') FROM tables.fleet_dashboards`);
+  const { rows } = await run<string[]>(`SELECT 'rule', ifnull(condition, ''), name FROM tables.fleet_rules
+    UNION ALL SELECT 'dashboard', ifnull(query, ''), dashboard FROM tables.fleet_dashboards`);
   const others = [...(await views()).values()].filter(each => each.name !== name);
-  const users = [...rows, ...others.map(each => ["computed value", each.sql ?? each.formula!])]
-    .filter(([, text]) => word.test(text)).map(([kind]) => kind);
-  const listed = [...new Set(users)]
-    .map(kind => count(users.filter(each => each === kind).length, kind)).join(", ");
-  return listed && `These use ${name}, and will fail: ${listed}.` +
-    (users.includes("rule") ? " An alert that fires stays until you change or delete its rule." : "");
+  const users = [...rows, ...others.map(each => ["computed value", each.sql ?? each.formula!, each.name])]
+    .filter(([, text]) => word.test(text));
+  const listed = [...new Set(users.map(([kind, , own]) => `the ${kind} ${own}`))];
+  const more = listed.length > USERS_NAMED ? ` and ${listed.length - USERS_NAMED} more` : "";
+  return !listed.length ? "" : `These use ${name}, and will fail: ${listed.slice(0, USERS_NAMED).join(", ")}${more}.` +
+    (users.some(([kind]) => kind === "rule") ? " An alert that fires stays until you change or delete its rule." : "");
 }
 
 // Returns what the gateway says about a formula that need not be saved.

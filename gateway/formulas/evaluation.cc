@@ -227,10 +227,11 @@ void Evaluation::warn_of_retention() const {
 
 void Evaluation::warn_of_lost_amount(UtcMicros time) const {
   static const std::string kSentence =
-      "A formula leaves out amounts at whose time another field has no value. If they are amounts "
-      "with different times, write sum(FIELD, 1h). Their times are";
+      "A formula leaves out amounts at whose time another field has no value. Their times are";
   if (context_.read_set.has_room(kSentence))
-    context_.read_set.warn(Warning::Code::incomplete, kSentence, utc_second_text(time));
+    context_.read_set.warn(
+        Warning::Code::incomplete, kSentence, utc_second_text(time),
+        {"sum", "If they are amounts with different times, write sum(FIELD, 1h)."});
 }
 
 }  // namespace dunlin::formulas

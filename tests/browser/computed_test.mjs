@@ -152,7 +152,7 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   await shows(chart, '.legend b', /^4,[0-8]\d\d(\.\d+)? W$/);
   await click(chart, 'Change');
   await click(page, 'Remove');
-  await shows(page, 'dialog:last-of-type p', /will fail: 1 rule, 2 panels\./);
+  await shows(page, 'dialog:last-of-type p', /will fail: the rule [\w-]+, the dashboard [^,.]+\./);
   await confirm(page, 'Remove the value');
   assert.deepEqual((await gateway.get('v1/formulas')).rows, []);
   await click(page, 'Undo');
@@ -260,7 +260,7 @@ scenario('a sleeping inverter counts as 0, and the form keeps that', async (flee
   gateway.dunlin('rule', 'add', 'field', 'air.dew_point > 1');
   await click(page, 'Change');
   await click(page, 'Remove');
-  await shows(page, 'dialog:last-of-type p', /will fail: 1 rule\./);
+  await shows(page, 'dialog:last-of-type p', /will fail: the rule view\./);
 }, { alone: true });
 
 scenario('a pinned query follows the range of its dashboard', async (fleet, browser) => {

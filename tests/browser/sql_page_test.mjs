@@ -123,14 +123,15 @@ scenario('SQL lets no zone and no view surprise its user', async (fleet, browser
   assert.deepEqual(await joined("gauge b ON a.time = date_trunc('day', b.time)"), [[3]]);
   await gateway.sql("CREATE VIEW utc AS SELECT time, mm FROM gauge('1d')");
   await refuses(page, "SELECT * FROM utc JOIN gauge('1d') USING (time)", 'Buckets in UTC never begin with those in ' +
-    "Europe/Berlin; give both one zone, as in air('1d', 'UTC'), or write date(a.time) = date(b.time).");
+    "Europe/Berlin; give both one zone, as in air('1d', 'UTC') or air('1d', 'Europe/Berlin'), " +
+    "or write date(a.time) = date(b.time).");
 
   await refuses(page, 'DELETE FROM rain', 'The view rain has no rows of its own; change the data that it reads.');
   await refuses(page, 'DROP TABLE rain', 'The view rain is no table; write DROP VIEW.');
   await gateway.sql('CREATE VIEW twice AS SELECT time, 2 * mm AS mm FROM rain');
   await shows(page, '.names', /twice/);
   await run(page, 'DROP VIEW rain');
-  await shows(page, 'dialog', /These use rain, and will fail: 1 computed value\./);
+  await shows(page, 'dialog', /These use rain, and will fail: the computed value twice\./);
   await click(dialog, 'Cancel');
 
   await run(page, "SELECT date(time, 'Europe/Berlin') AS day, count(*) * 60 AS run_time FROM gauge GROUP BY 1");

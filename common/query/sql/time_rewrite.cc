@@ -157,6 +157,7 @@ class TimeRewrite {
     const auto name = [](const Operand& of) { return of.zone().empty() ? "UTC" : of.zone(); };
     return refuse_or_warn(at, "buckets in " + name(a) + " never begin with those in " + name(b) +
                                   "; give both one zone, as in air('1d', '" + name(a) +
+                                  "') or air('1d', '" + name(b) +
                                   "'), or write date(a.time) = date(b.time)");
   }
 
