@@ -174,7 +174,7 @@ export function device(page: Page) {
     fill(content, visit.errors, visit.root);
   }
 
-  const labels = button("Labels", () => page.attempt("labels", () => changeLabels([id])));
+  const labels = h("span");
 
   function showTitle() {
     const { condition, role, cell } = members.get(id)!;
@@ -187,7 +187,8 @@ export function device(page: Page) {
       badge(condition, CONDITIONS[condition]),
       muted([...about, hasClasses() && known?.class && `class ${known.class}`].filter(Boolean).join(", ")),
       labelLinks(labelsOf(known)));
-    labels.hidden = !mayOrder() || !takesOrders(members.get(id)!);
+    update(labels, mayOrder() && takesOrders(members.get(id)!) &&
+      button("Labels", () => page.attempt("labels", () => changeLabels([id]))));
   }
 
   const state = page.task(async () => {
