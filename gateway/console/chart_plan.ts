@@ -45,7 +45,7 @@ export const showsStates = (field: Field, chosen: string) =>
 export const joins = ({ group, byDevice }: Options) => group.length > 0 || byDevice;
 
 // Chooses the axis, by default the most common one, and finds the fields that have series on it.
-// `caches` has an item for each member of the subject.
+// `caches` has one pair of caches for each field of the chart.
 export async function planOf(subject: Subject, options: Options, range: Range,
   caches: [points: Series, survey: Series][]): Promise<Plan> {
   const fields = await fieldsOf(subject);

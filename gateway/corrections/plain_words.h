@@ -14,7 +14,7 @@ std::string in_plain_words(const series::Correction& correction,
                            const series::Metadata& metadata = {},
                            const std::map<std::string, std::string>& devices = {});
 
-// Does so for each id. An attached history has only its first step's id.
+// Describes all corrections, by id. The steps of an attached history share their first one's entry.
 std::map<std::string, std::string> all_in_plain_words(
     const series::Corrections& all, const series::Metadata& metadata,
     const std::map<std::string, std::string>& devices);
