@@ -38,30 +38,6 @@ Result<FieldKind> field_kind_from(std::string_view name) {
                                       "\" (measurement, counter, direction, state, amount)"};
 }
 
-// These functions fill the cell in place, because copying a cell just written stalls the processor.
-void Rows::add_integer(std::int64_t value) {
-  Cell& cell = cells_.emplace_back();
-  cell.kind = Cell::Kind::integer;
-  cell.integer = value;
-}
-
-void Rows::add_decimal(std::int64_t mantissa, int decimals) {
-  add_integer(mantissa);
-  cells_.back().decimals = static_cast<std::int8_t>(decimals);
-}
-
-void Rows::add_real(double value) {
-  Cell& cell = cells_.emplace_back();
-  cell.kind = Cell::Kind::real;
-  cell.real = value;
-}
-
-void Rows::add_boolean(bool value) {
-  Cell& cell = cells_.emplace_back();
-  cell.kind = Cell::Kind::boolean;
-  cell.boolean = value;
-}
-
 void Rows::add_text(std::string_view value) {
   Cell& cell = cells_.emplace_back();
   cell.kind = Cell::Kind::text;
@@ -71,6 +47,7 @@ void Rows::add_text(std::string_view value) {
 }
 
 void Rows::set_text(std::size_t row, std::size_t field, std::string_view value) {
+  series_.clear();
   Cell& cell = cells_[row * fields_ + field];
   cell.kind = Cell::Kind::text;
   cell.text_offset = text_.size();
@@ -98,6 +75,8 @@ SourcePosition Rows::reached(std::size_t row) const {
 
 void Rows::add_row(const Rows& other, std::size_t row) {
   DUNLIN_CHECK(other.fields_ == fields_);
+  if (series_.size() == size() && other.series_.size() == other.size())
+    series_.push_back(other.series_[row]);
   begin_row(other.time(row));
   cells_.resize(cells_.size() + fields_);  // first, because `other` may be this batch
   const std::span<Cell> added = std::span(cells_).last(fields_);

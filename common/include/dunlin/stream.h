@@ -117,6 +117,7 @@ class Rows {
     cells_.clear();
     text_.clear();
     reached_.clear();
+    series_.clear();
     ragged_ = false;
   }
   // Returns whether each row has exactly one cell for each field.
@@ -158,6 +159,7 @@ class Rows {
   // and missing values. The set functions overwrite one value, without freeing the memory of its
   // old text.
   void resize(std::size_t rows) {
+    series_.clear();
     times_.resize(rows);
     cells_.resize(rows * fields_);
   }
@@ -182,6 +184,8 @@ class Rows {
   bool operator==(const Rows& other) const;
 
  private:
+  friend struct RowParts;
+
   std::size_t fields_ = 0;
   bool ragged_ = false;  // a row before the last one has too few or too many cells
   std::vector<std::int64_t> times_;
@@ -189,7 +193,32 @@ class Rows {
   std::string text_;
   std::string source_;
   std::vector<SourcePosition> reached_;  // the source's read position after each row
+  std::vector<std::uint64_t> series_;    // a key of each row's tags, if the parser knew them all
 };
+
+// These functions fill the cell in place, because copying a cell just written stalls the processor.
+inline void Rows::add_integer(std::int64_t value) {
+  Cell& cell = cells_.emplace_back();
+  cell.kind = Cell::Kind::integer;
+  cell.integer = value;
+}
+
+inline void Rows::add_decimal(std::int64_t mantissa, int decimals) {
+  add_integer(mantissa);
+  cells_.back().decimals = static_cast<std::int8_t>(decimals);
+}
+
+inline void Rows::add_real(double value) {
+  Cell& cell = cells_.emplace_back();
+  cell.kind = Cell::Kind::real;
+  cell.real = value;
+}
+
+inline void Rows::add_boolean(bool value) {
+  Cell& cell = cells_.emplace_back();
+  cell.kind = Cell::Kind::boolean;
+  cell.boolean = value;
+}
 
 inline void Rows::set_integer(std::size_t row, std::size_t field, std::int64_t value) {
   Cell& cell = cells_[row * fields_ + field];
