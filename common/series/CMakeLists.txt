@@ -17,6 +17,7 @@ dunlin_library(series CORE
     follow/follower.cc follow/rebuilt_entries.cc follow/tail.cc rollups/rolled_points.cc
     rollups/rollup_codec.cc rollups/summary_head.cc rollups/totals.cc rollups/withheld.cc
     scan/archive_scan.cc scan/chunk_index.cc scan/head_index.cc scan/latest.cc scan/merger.cc
+    scan/head_cache.cc scan/segment_columns.cc
     scan/nearest.cc scan/newest.cc scan/scan_cache.cc scan/segment_rows.cc scan/segment_scan.cc
     scan/series_set.cc scan/time_scan.cc warnings/read_set.cc warnings/repeats.cc
   DEPS dunlin::storage dunlin::telemetry dunlin::time_functions

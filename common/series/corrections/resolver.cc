@@ -4,6 +4,7 @@
 #include "common/core/codec/cbor.h"
 #include "common/series/rollups/rolled_points.h"
 #include "common/series/rollups/rollup_codec.h"
+#include "common/series/scan/head_cache.h"
 #include "common/series/scan/scan_cache.h"
 #include "common/storage/row_values.h"
 
@@ -22,6 +23,42 @@ Result<bool> has_stream(ByteView streams, std::span<const std::uint64_t> definit
   }
   if (count.ok() && reader.at_end()) return false;
   return Error{Errc::corrupt, "cannot read the list of streams of a segment"};
+}
+
+// Returns null unless an earlier scan has left the segment decoded.
+static std::shared_ptr<const SegmentColumns> find_decoded(ScanCache* cache,
+                                                          const HeadSegment& segment) {
+  if (cache == nullptr) return nullptr;
+  auto found = cache->head_cache != nullptr ? cache->head_cache->find(segment) : nullptr;
+  return found != nullptr ? found : cache->find(segment.id);
+}
+
+// Decodes all of a segment for later scans. Returns null if no cache wants it, or if it is damaged.
+static std::shared_ptr<const SegmentColumns> keep_decoded(ScanCache* cache,
+                                                          const HeadSegment& segment) {
+  if (cache == nullptr) return nullptr;
+  auto kept = cache->head_cache != nullptr ? cache->head_cache->add(segment) : nullptr;
+  if (kept != nullptr || !cache->wants(segment.id)) return kept;
+  Result<SegmentColumns> whole = SegmentColumns::decode(
+      segment.body, segment.log->log, segment.entries.first, segment.entries.last);
+  if (!whole.ok()) return nullptr;
+  kept = std::make_shared<const SegmentColumns>(*std::move(whole));
+  cache->add(segment.id, kept);
+  return kept;
+}
+
+Result<bool> has_stream(const Snapshot& snapshot, const HeadSegment& segment,
+                        std::span<const std::uint64_t> definitions) {
+  if (definitions.empty()) return true;
+  if (const auto decoded = find_decoded(snapshot.cache.get(), segment)) {
+    return std::ranges::any_of(decoded->shapes, [definitions](const ColumnShape& shape) {
+      return std::ranges::binary_search(definitions, shape.stream);
+    });
+  }
+  DUNLIN_ASSIGN(storage::Statement select,
+                snapshot.db->cached("SELECT streams FROM segments WHERE id = ?1"));
+  DUNLIN_TRY(select.with(segment.id).step());
+  return has_stream(select.blob(0), definitions);
 }
 
 Resolver::Resolver(Snapshot& snapshot, const WantedFields& wanted, bool head)
@@ -184,11 +221,8 @@ Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
 Result<bool> Resolver::overlaps(const Mixed& source, TimeSpan times) {
   if (!source.times.overlaps(times)) return false;
   if (!source.chunk && !source.has_points) {
-    DUNLIN_ASSIGN(storage::Statement select,
-                  snapshot_.db->cached("SELECT streams FROM segments WHERE id = ?1"));
-    DUNLIN_TRY(select.with(source.segment.id).step());
-    DUNLIN_ASSIGN(source.has_points,
-                  has_stream(select.blob(0), definitions_with_points(*source.segment.log)));
+    DUNLIN_ASSIGN(source.has_points, has_stream(snapshot_, source.segment,
+                                                definitions_with_points(*source.segment.log)));
   }
   return source.has_points.value_or(true);
 }
@@ -248,7 +282,8 @@ Result<void> Resolver::decode(const Mixed& source, const WantedFields& wanted, S
   if (source.chunk) return decode_neighbour(*source.chunk, wanted, out);
   auto [log, id, entries, body] = source.segment;
   ScanCache* const cache = wanted.stream ? snapshot_.cache.get() : nullptr;
-  if (cache == nullptr || cache->find(id) == nullptr) {
+  std::shared_ptr<const SegmentColumns> whole = find_decoded(cache, source.segment);
+  if (whole == nullptr) {
     storage::Statement select;
     if (body.empty()) {
       DUNLIN_ASSIGN(select, snapshot_.db->cached("SELECT body FROM segments WHERE id = ?1"));
@@ -256,13 +291,10 @@ Result<void> Resolver::decode(const Mixed& source, const WantedFields& wanted, S
       if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
       body = select.blob(0);
     }
-    if (cache == nullptr || !cache->wants(id))
-      return out.decode(body, *log, entries.first, entries.last, wanted);
-    const auto whole = std::make_shared<SegmentRows>();
-    DUNLIN_TRY(whole->decode(body, *log, entries.first, entries.last, {.entries = true}));
-    cache->add(id, whole);
+    whole = keep_decoded(cache, {log, id, entries, body});
+    if (whole == nullptr) return out.decode(body, *log, entries.first, entries.last, wanted);
   }
-  out.select(cache->find(id), wanted);
+  out.select(std::move(whole), *log, wanted);
   return {};
 }
 

@@ -17,6 +17,9 @@ struct HeadSegment {
   Interval entries = {};
   ByteView body = {};  // empty unless the caller has it at hand
 };
+// Does the same as has_stream() above, for a caller that has not read that column.
+Result<bool> has_stream(const Snapshot& snapshot, const HeadSegment& segment,
+                        std::span<const std::uint64_t> definitions);
 
 // Turns readings as they were written into readings as queries show them: it leaves out revoked
 // entries, lets points replace each other, and applies corrections (docs/internals/history.md).

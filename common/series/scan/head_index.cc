@@ -5,6 +5,7 @@
 #include "common/core/codec/column_reader.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/segment_codec.h"
+#include "common/series/scan/head_cache.h"
 #include "common/storage/history/history.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
@@ -152,6 +153,7 @@ Result<bool> HeadIndex::catch_up(storage::Connection& db, std::size_t bytes_max)
   DUNLIN_ASSIGN(const std::uint64_t redefined, storage::read_meta_number(db, "redefined"));
   if (redefined != redefined_.value_or(redefined)) return false;
   redefined_ = redefined;
+  if (cache_ == nullptr) cache_ = std::make_shared<HeadCache>();
   DUNLIN_ASSIGN(storage::Statement select, db.cached(last_segment_ == 0 ? all : arrived));
   TagReader reader(db);
   select.with(last_segment_);
@@ -170,6 +172,7 @@ Result<bool> HeadIndex::catch_up(storage::Connection& db, std::size_t bytes_max)
 Result<void> HeadIndex::prune(storage::Connection& db) {
   constexpr int kLogs = 16;
   static const std::string of_log = select_head_segments("INDEXED BY segments_head", "log = ?1");
+  if (cache_ != nullptr) cache_->sweep();
   settle();
   TagReader reader(db);
   auto next = settled_->logs.upper_bound(last_pruned_);

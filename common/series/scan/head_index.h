@@ -10,6 +10,8 @@
 
 namespace dunlin::series {
 
+class HeadCache;
+
 // Lists the tagged series in the head of each log of a gateway, so that a query can skip the other
 // logs (docs/internals/history.md, "The index of the head"). It lives only in memory.
 //
@@ -37,7 +39,8 @@ class HeadIndex {
   // the index is stale because definitions have changed or entries have returned to the head. Then
   // drop this copy.
   Result<bool> catch_up(storage::Connection& db, std::size_t bytes_max = SIZE_MAX);
-  // Reads the heads of the next few logs anew, which drops the series that have left them.
+  // Reads the heads of the next few logs anew, which drops the series that have left them. Also
+  // sweeps the cache.
   Result<void> prune(storage::Connection& db);
 
   // Takes a row id. Returns null if the log's head has no definition with tags. The result is valid
@@ -46,6 +49,8 @@ class HeadIndex {
   // Adds the nodes whose heads may match. The condition must not list the empty value. Returns
   // false, and stops, once `out` has more than `most`.
   bool add_authors(const TagCondition& condition, std::size_t most, std::set<NodeId>& out) const;
+  // All copies share this cache, so it is dropped with them. Null before the first catch_up().
+  const std::shared_ptr<HeadCache>& cache() const { return cache_; }
 
  private:
   using Logs = std::map<std::int64_t, std::shared_ptr<const Log>>;
@@ -66,6 +71,7 @@ class HeadIndex {
   std::size_t bytes_ = 0;
   std::optional<std::uint64_t> redefined_;  // see storage::note_redefined()
   std::int64_t last_segment_ = 0, last_pruned_ = 0;
+  std::shared_ptr<HeadCache> cache_;
 };
 
 // The newest index of a file, which one thread updates for all readers. See shared_for_file().

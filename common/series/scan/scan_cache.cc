@@ -13,6 +13,7 @@ SELECT (SELECT count(*) = 64 OR total(readings) > 0 FROM
   cache->has_head = select.integer(0) != 0;
   cache->has_gaps = select.integer(1) != 0;
   cache->has_mixed_series = select.integer(2) != 0;
+  if (heads != nullptr) cache->head_cache = heads->cache();
   cache->older_heads_ = std::move(heads);
   return cache;
 }
@@ -35,12 +36,12 @@ bool ScanCache::wants(std::int64_t segment) {
   return ++segments_[segment].asked > 2;
 }
 
-void ScanCache::add(std::int64_t segment, std::shared_ptr<const SegmentRows> rows) {
+void ScanCache::add(std::int64_t segment, std::shared_ptr<const SegmentColumns> rows) {
   bytes_ += rows->bytes();
   segments_[segment].rows = std::move(rows);
 }
 
-std::shared_ptr<const SegmentRows> ScanCache::find(std::int64_t segment) const {
+std::shared_ptr<const SegmentColumns> ScanCache::find(std::int64_t segment) const {
   const auto found = segments_.find(segment);
   return found == segments_.end() ? nullptr : found->second.rows;
 }

@@ -4,7 +4,7 @@
 #include <unordered_map>
 
 #include "common/series/scan/head_index.h"
-#include "common/series/scan/segment_rows.h"
+#include "common/series/scan/segment_columns.h"
 #include "common/storage/history/history.h"
 
 namespace dunlin::series {
@@ -23,16 +23,20 @@ class ScanCache {
   // Each of these is false only if there is none.
   bool has_head = true, has_gaps = true, has_mixed_series = true;
 
+  std::shared_ptr<HeadCache> head_cache;  // null without `heads`
+
+  // These functions serve the segments that `head_cache` refuses.
+
   // Returns whether a head segment is worth decoding whole, because several scans have asked.
   bool wants(std::int64_t segment);
-  // `rows` must have all streams and fields. The cache takes a few megabytes at most.
-  void add(std::int64_t segment, std::shared_ptr<const SegmentRows> rows);
-  std::shared_ptr<const SegmentRows> find(std::int64_t segment) const;
+  // The cache takes a few megabytes at most.
+  void add(std::int64_t segment, std::shared_ptr<const SegmentColumns> rows);
+  std::shared_ptr<const SegmentColumns> find(std::int64_t segment) const;
 
  private:
   struct Segment {
     int asked = 0;
-    std::shared_ptr<const SegmentRows> rows = {};
+    std::shared_ptr<const SegmentColumns> rows = {};
   };
   std::unordered_map<std::int64_t, Segment> segments_;
   std::size_t bytes_ = 0;

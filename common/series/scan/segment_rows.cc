@@ -7,9 +7,9 @@
 
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/chunk.h"
-#include "common/core/codec/segment_codec.h"
 #include "common/core/codec/wrapping.h"
 #include "common/series/follow/rebuilt_entries.h"
+#include "common/series/scan/segment_columns.h"
 
 namespace dunlin::series {
 
@@ -34,6 +34,14 @@ std::vector<bool> needed_fields(const WantedFields& wanted, const SegmentRows::C
       needed[i] = true;
   }
   return needed;
+}
+
+// Returns the schema of some stored readings, or null if the query does not want them.
+const Catalog::Shape* wanted_shape(const Catalog::Log& log, const ColumnShape& stored,
+                                   const WantedFields& wanted) {
+  const auto defined = log.definitions->find(stored.stream);
+  return defined != log.definitions->end() && wanted.includes(*defined->second) ? defined->second
+                                                                                : nullptr;
 }
 
 constexpr int kRowNumberShift = 12;  // JSON has exact numbers up to 2^53
@@ -178,11 +186,7 @@ Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq fir
     return Error{Errc::corrupt, "segment " + std::to_string(first) + ".." + std::to_string(last) +
                                     " of log " + log.log.to_string() + ": " + what};
   };
-  const Result<SegmentHeader> header = parse_segment(body);
-  if (!header.ok()) return damaged(header.error().message());
-  if (header->log != log.log || header->first != first || header->last != last)
-    return damaged("its row has another segment");
-  Result<Bytes> payload = payload_of(*header);
+  Result<Bytes> payload = stored_payload(body, log.log, first, last);
   if (!payload.ok()) return damaged(payload.error().message());
   payload_ = *std::move(payload);
   const Result<void> read_back =
@@ -192,21 +196,37 @@ Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq fir
   return damaged(read_back.error().message());
 }
 
-void SegmentRows::select(std::shared_ptr<const SegmentRows> whole, const WantedFields& wanted) {
+void SegmentRows::select(std::shared_ptr<const SegmentColumns> whole, const Catalog::Log& log,
+                         const WantedFields& wanted) {
   clear();
-  columns_.clear();
+  payload_.clear();
   whole_ = std::move(whole);
-  std::vector<std::optional<std::size_t>> places(whole_->columns_.size());
-  for (const Columns& each : whole_->columns_) {
-    if (each.shape == nullptr || !wanted.includes(*each.shape)) continue;
-    places[whole_->index_of(each)] = columns_.size();
-    columns_.push_back(each);
+  columns_.resize(whole_->shapes.size());
+  for (std::size_t i = 0; i < columns_.size(); ++i) {
+    const SegmentColumns::Readings& from = whole_->readings[i];
+    Columns& to = columns_[i];
+    const Catalog::Shape* const shape = wanted_shape(log, whole_->shapes[i], wanted);
+    // The next segment usually has the same schema, and so can use the same buffers.
+    if (std::exchange(to.shape, shape) != shape) to.fields.clear();
+    to.rows = from.times.size();
+    to.times.clear();
+    to.entries.clear();
+    to.numbers.clear();
+    to.fields.resize(shape == nullptr ? 0 : from.fields.size());
+    if (shape == nullptr || to.rows == 0) continue;
+    if (wanted.times || wanted.corrected) to.times = from.times;
+    const std::vector<bool> needed = needed_fields(wanted, to);
+    for (std::size_t field = 0; field < needed.size(); ++field) {
+      FieldColumn& column = to.fields[field];
+      if (!needed[field] && column.decoded_) column = {};
+      if (!needed[field]) continue;
+      column.cells_ = from.fields[field];
+      column.index();
+      column.decoded_ = true;
+    }
+    widen(to);
   }
-  for (const Part& part : whole_->parts_) {
-    if (const auto place = places[whole_->index_of(*part.columns)])
-      parts_.emplace_back(part).columns = &columns_[*place];
-  }
-  if (wanted.rows) number_rows();
+  add_parts(whole_->batches, whole_->shapes, log, whole_->first, wanted);
 }
 
 std::size_t SegmentRows::bytes() const {
@@ -291,36 +311,36 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
     DUNLIN_TRY(in.samples(i, common[i], wanted.times || wanted.corrected));
     columns_[i].times = std::move(common[i].times);
     columns_[i].rows = common[i].rows;
-    const auto defined = log.definitions->find(shape.stream);
-    if (defined != log.definitions->end() && wanted.includes(*defined->second))
-      columns_[i].shape = defined->second;
+    columns_[i].shape = wanted_shape(log, shape, wanted);
     if (common[i].rows == 0) continue;
     if (i == 0 && spare.shape == columns_[i].shape) columns_[i].fields.swap(spare.fields);
     columns_[i].fields.resize(static_cast<std::size_t>(shape.fields));
     DUNLIN_TRY(read_fields(in, wanted, i + 1 == columns_.size(), columns_[i]));
     widen(columns_[i]);
   }
+  add_parts(list_batches(operations, common), in.shapes(), log, first, wanted);
+  return {};
+}
 
-  std::vector<std::size_t> operation(columns_.size()), row(columns_.size());
+void SegmentRows::add_parts(std::span<const StoredBatch> batches,
+                            std::span<const ColumnShape> shapes, const Catalog::Log& log, Seq first,
+                            const WantedFields& wanted) {
+  std::vector<std::size_t> next_row(columns_.size());
   std::uint64_t cells = 0;
-  for (const ColumnReader::Operation& op : operations) {
-    if (op.shape == ColumnReader::kRaw) continue;
-    const std::size_t nth = operation[op.shape]++;
-    const auto size = static_cast<std::size_t>(common[op.shape].counts[nth]);
-    const std::size_t begin = std::exchange(row[op.shape], row[op.shape] + size);
-    const Columns& columns = columns_[op.shape];
-    const std::uint64_t before = std::exchange(cells, cells + size * (columns.fields.size() + 1));
-    if (size == 0 || columns.shape == nullptr) continue;
-    Part& part =
-        parts_.emplace_back(Part{&columns, begin, begin + size, first + op.entry, 0, before});
-    if (wanted.entries) columns_[op.shape].entries.resize(begin + size, to_signed(part.seq));
-    if (!in.shapes()[op.shape].has_boot) continue;
-    const std::uint64_t boot = to_unsigned(common[op.shape].boots[nth]);
-    part.started = log.boots->offset(boot);
-    part.provisional = log.boots->is_provisional(boot);
+  for (const StoredBatch& batch : batches) {
+    const ColumnShape& stored = shapes[batch.shape];
+    Columns& columns = columns_[batch.shape];
+    const std::size_t begin = next_row[batch.shape], end = next_row[batch.shape] += batch.rows;
+    const std::uint64_t fields = columns.shape != nullptr ? columns.fields.size() : stored.fields;
+    const std::uint64_t before = std::exchange(cells, cells + batch.rows * (fields + 1));
+    if (batch.rows == 0 || columns.shape == nullptr) continue;
+    Part& part = parts_.emplace_back(Part{&columns, begin, end, first + batch.entry, 0, before});
+    if (wanted.entries) columns.entries.resize(end, to_signed(part.seq));
+    if (!stored.has_boot) continue;
+    part.started = log.boots->offset(batch.boot);
+    part.provisional = log.boots->is_provisional(batch.boot);
   }
   if (wanted.rows) number_rows();
-  return {};
 }
 
 Result<void> SegmentRows::read_fields(ColumnReader& in, const WantedFields& wanted, bool is_last,

@@ -17,6 +17,8 @@ struct ChunkRows;
 namespace dunlin::series {
 
 struct FollowedSegment;
+struct SegmentColumns;
+struct StoredBatch;
 
 // Which readings and fields of a segment a query needs.
 struct WantedFields {
@@ -167,8 +169,9 @@ class SegmentRows {
   // Does the same for the result of a Follower. Rebuilt entries get all streams and columns.
   Result<void> decode(const FollowedSegment& segment, const Catalog::Log& log,
                       const WantedFields& wanted);
-  // Copies the wanted stream of a segment that was decoded with all streams and fields.
-  void select(std::shared_ptr<const SegmentRows> whole, const WantedFields& wanted);
+  // Gives the result of decode() by copying from the segment's decoded columns.
+  void select(std::shared_ptr<const SegmentColumns> whole, const Catalog::Log& log,
+              const WantedFields& wanted);
   std::size_t bytes() const;  // estimates the memory of a segment
   // A reading among decoded chunks.
   struct Picked {
@@ -210,10 +213,12 @@ class SegmentRows {
                     const WantedFields& wanted);
   Result<void> read_fields(ColumnReader& in, const WantedFields& wanted, bool is_last,
                            Columns& out);
+  void add_parts(std::span<const StoredBatch> batches, std::span<const ColumnShape> shapes,
+                 const Catalog::Log& log, Seq first, const WantedFields& wanted);
 
-  Bytes payload_;                             // the fields' text values point into this buffer
-  std::list<std::string> texts_;              // or into these, after change()
-  std::shared_ptr<const SegmentRows> whole_;  // or into this, after select()
+  Bytes payload_;                                // the fields' text values point into this buffer
+  std::list<std::string> texts_;                 // or into these, after change()
+  std::shared_ptr<const SegmentColumns> whole_;  // or into this, after select()
   std::vector<Columns> columns_;
   std::vector<Part> parts_;
   std::size_t changes_ = 0;

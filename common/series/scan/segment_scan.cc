@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "common/core/log/limits.h"
+#include "common/series/scan/head_cache.h"
+#include "common/series/scan/scan_cache.h"
 
 namespace dunlin::series {
 
@@ -34,7 +36,9 @@ Result<void> SegmentScan::prepare() {
     (s.id IN (SELECT segment FROM boot_spans) AND EXISTS (SELECT 1 FROM anchored_spans a
       WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7)))
   AND (NOT ?8 OR time_min = -9223372036854775808 OR s.id IN (SELECT segment FROM boot_spans)))sql";
-  std::string sql = "SELECT id, first, last, streams";
+  // If the cache probably has the segments (?11), the statement reads only the index. The rows of
+  // lone segments each lie on another page.
+  std::string sql = "SELECT id, first, last, iif(?11, NULL, streams)";
   if (enough_) {
     const std::string newest =
         log_->log->boots->by_number.empty()
@@ -52,7 +56,7 @@ Result<void> SegmentScan::prepare() {
            " ORDER BY 5 DESC, first";
   } else {
     // A short body lies on the page of its row, and a second query would cost more than its copy.
-    sql += ", iif(length(body) < 400, body, NULL) FROM" + table + " WHERE" + selected +
+    sql += ", iif(NOT ?11 AND length(body) < 400, body, NULL) FROM" + table + " WHERE" + selected +
            " ORDER BY log, first, last";
   }
   DUNLIN_ASSIGN(segments_, snapshot.db->cached(sql));
@@ -136,6 +140,10 @@ Result<bool> SegmentScan::next_log() {
   segments_.with(log_->log->id, std::max(filter.seq_min, longest) - longest, filter.seq_max,
                  filter.seq_min, filter.timed, filter.time_min, filter.time_max, filter.untimed);
   if (enough_) segments_.bind(9, std::int64_t{1}).bind(10, ScanFilter::kHighest);
+  const ScanCache* const cache = filter.wanted.stream ? index_.snapshot().cache.get() : nullptr;
+  const bool cached =
+      cache != nullptr && cache->head_cache != nullptr && cache->head_cache->has_log(log_->log->id);
+  segments_.bind(11, std::int64_t{cached});
   return true;
 }
 
@@ -178,12 +186,15 @@ Result<bool> SegmentScan::next_segment() {
       continue;
     }
     if (entries.last <= seen_ || entries.first > log().last) continue;
-    DUNLIN_ASSIGN(const bool wanted, has_stream(segments_.blob(3), log_->ids));
+    const std::int64_t id = segments_.integer(0);
+    DUNLIN_ASSIGN(const bool wanted,
+                  sqlite3_column_type(segments_.raw(), 3) == SQLITE_NULL
+                      ? has_stream(index_.snapshot(), {source_log_, id, entries}, log_->ids)
+                      : has_stream(segments_.blob(3), log_->ids));
     if (!wanted) continue;
     DUNLIN_ASSIGN(skipped_, index_.compacted_entries(*log_));
     if (seen_ >= entries.first) skipped_.insert({entries.first, seen_});
     if (!enough_) seen_ = entries.last;
-    const std::int64_t id = segments_.integer(0);
     if (id == source_) return true;
     source_ = 0;
     const ByteView body = enough_ ? ByteView() : segments_.blob(4);
