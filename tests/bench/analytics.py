@@ -27,7 +27,8 @@ import duckdb
 import pandas as pd
 
 import dunlin
-from tests.bench.influxdb import Server, compare, figure, missed
+from tests.bench.figures import compare, figure, missed
+from tests.bench.servers import Server
 
 START = int(datetime(2026, 6, 1, tzinfo=UTC).timestamp())
 TAGS, FIELDS = ["station", "kind", "pump"], ["pressure", "flow", "speed", "current", "bearing"]

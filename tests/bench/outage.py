@@ -1,6 +1,6 @@
 """Compares an agent with vmagent on their common job: to carry readings through an outage.
 
-    python3 -m tests.bench.outage BIN_DIR
+    python3 -m tests.bench.outage BIN_DIR [--hours N] [--sensors N]
 
 Twenty sensors send four values each, as one request every five seconds. The link is down for six hours of
 that, which are replayed at full speed. Each edge is then restarted, and gets a link of 256 kbit/s to its
@@ -8,6 +8,7 @@ centre: a gateway behind mosquitto, or VictoriaMetrics. All programs have their 
 
 Needs Debian's victoria-metrics. Prints JSON lines, and exits with 1 if a figure misses its bound.
 """
+import argparse
 import asyncio
 import contextlib
 import http.client
@@ -19,11 +20,11 @@ import threading
 import time
 import urllib.parse
 
-from tests.bench.influxdb import Server, compare, missed
+from tests.bench.figures import compare, figure, missed
+from tests.bench.servers import Server
 from tests.support.rig import Node
 
-SENSORS, REQUESTS, PERIOD_MS, LINK_BYTES_PER_SECOND = 20, 6 * 720, 5000, 32_000
-READINGS = SENSORS * REQUESTS
+PERIOD_MS, LINK_BYTES_PER_SECOND = 5000, 32_000
 
 
 class SlowLink:
@@ -80,11 +81,11 @@ class Edge(Server):
         return sum(int(each["value"][1]) for each in found["data"]["result"])
 
 
-def requests(first_ms):
+def requests(first_ms, count, sensor_count):
     dice = random.Random(7)
     walks = {"celsius": (20, 0.03, 2), "percent": (50, 0.1, 1), "hectopascal": (1010, 0.03, 1), "volts": (4, 0.0003, 3)}
-    sensors = [{name: usual * dice.uniform(0.98, 1.02) for name, (usual, *_) in walks.items()} for _ in range(SENSORS)]
-    for step in range(REQUESTS):
+    sensors = [{name: usual * dice.uniform(0.98, 1.02) for name, (usual, *_) in walks.items()} for _ in range(sensor_count)]
+    for step in range(count):
         at, lines = first_ms + step * PERIOD_MS + dice.randrange(20), []
         for number, values in enumerate(sensors):
             for name, (_, spread, _) in walks.items():
@@ -94,52 +95,59 @@ def requests(first_ms):
         yield "\n".join(lines)
 
 
-def measure(edge):
+def measure(edge, options):
+    request_count = round(options.hours * 3_600_000 / PERIOD_MS)
+    readings = request_count * options.sensors
     last_ms = int(time.time() - 300) * 1000
-    first_ms = last_ms - (REQUESTS - 1) * PERIOD_MS
+    first_ms = last_ms - (request_count - 1) * PERIOD_MS
     sensor = http.client.HTTPConnection("127.0.0.1", edge.port)
     seconds, written = edge.seconds(), edge.written_bytes()
-    for body in requests(first_ms):
+    for body in requests(first_ms, request_count, options.sensors):
         sensor.request("POST", "/write?db=home&precision=ms", body)
         reply = sensor.getresponse()
         if reply.read() or reply.status != 204:
             sys.exit(f"{edge.name} refuses a request")
     memory = edge.peak_megabytes()
+    if edge.name == "dunlin":
+        figure("outage_anonymous_memory", "dunlin", edge.megabytes("RssAnon"), "MB", at_most=8)
     # vmagent writes its queue when it stops. A kill would cost it more of this replay than of a real outage.
     edge.process.terminate()
     os.waitid(os.P_PID, edge.process.pid, os.WEXITED | os.WNOWAIT)  # keeps its counters readable
-    found = {"processor_time": edge.seconds() - seconds, "memory": memory,
-             "written_for_a_reading": (edge.written_bytes() - written) / READINGS}
+    found = {"processor_time": edge.seconds() - seconds, "memory": memory, "disk_for_a_reading": edge.disk_bytes() / readings,
+             "written_for_a_reading": (edge.written_bytes() - written) / readings}
     link = SlowLink(edge.link_port, edge.target)
     edge.start()
     count, progress_at = 0, time.monotonic()
-    while count < READINGS and time.monotonic() < progress_at + 90:
+    while count < readings and time.monotonic() < progress_at + 90:
         time.sleep(0.2)
         if "newest_after" not in found and edge.delivered(last_ms, last_ms + 20):
             found["newest_after"] = time.monotonic() - link.opened_at
         if (now := edge.delivered(first_ms, last_ms + 20)) > count:
             count, progress_at = now, time.monotonic()
-    if count != READINGS:
-        sys.exit(f"{edge.name} has delivered {count} of {READINGS} readings")
+    if count != readings:
+        sys.exit(f"{edge.name} has delivered {count} of {readings} readings")
     return {**found, "backlog_after": progress_at - link.opened_at,
             "link_for_a_reading": link.bytes / count}
 
 
 def main():
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    results = {}
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("programs")
+    parser.add_argument("--hours", type=float, default=6)
+    parser.add_argument("--sensors", type=int, default=20)
+    options, results = parser.parse_args(), {}
     for name in ("dunlin", "victoria"):
-        with Server(name, sys.argv[1]) as centre:
+        with Server(name, options.programs) as centre:
             target = centre.port
             if centre.gateway:
                 centre.rig.start_open_broker(target := centre.rig.free_port())
                 centre.stop()
                 centre.gateway.configure(f'broker.url = "mqtt://127.0.0.1:{target}"')
                 centre.start()
-            results["vmagent" if name == "victoria" else name] = measure(Edge(centre, target))
+            results["vmagent" if name == "victoria" else name] = measure(Edge(centre, target), options)
     for name, unit, bound in [("newest_after", "s", 1), ("backlog_after", "s", 1), ("link_for_a_reading", "B", 1),
-                              ("memory", "MB", None), ("written_for_a_reading", "B", None), ("processor_time", "s", 1.3)]:
+                              ("memory", "MB", None), ("disk_for_a_reading", "B", None), ("written_for_a_reading", "B", None),
+                              ("processor_time", "s", 1.2)]:
         compare(f"outage_{name}", {system: found[name] for system, found in results.items()}, unit, "vmagent", at_most=bound)
     sys.exit("\n".join(missed) or None)
 
