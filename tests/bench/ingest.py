@@ -60,9 +60,9 @@ def fill_through_agent(dunlin, broker, load):
     figure("trucks_agent_anonymous_memory", "dunlin", anonymous, "MB", at_most=8)
     edge.settle()
     dunlin.settle()
-    costs = dunlin.costs()
-    expect_readings(dunlin, load)
-    return {key: value + (0 if key == "disk" else edge.costs()[key]) for key, value in costs.items()}
+    of_gateway, of_agent = dunlin.costs(), {**edge.costs(), "disk": 0}
+    dunlin.rig.eventually(expect_readings, dunlin, load)
+    return {key: value + of_agent[key] for key, value in of_gateway.items()}
 
 
 def truck_questions(when):

@@ -4,7 +4,6 @@
 #include "common/core/codec/cbor.h"
 #include "common/series/rollups/rolled_points.h"
 #include "common/series/rollups/rollup_codec.h"
-#include "common/series/scan/head_cache.h"
 #include "common/series/scan/scan_cache.h"
 #include "common/storage/row_values.h"
 
@@ -23,42 +22,6 @@ Result<bool> has_stream(ByteView streams, std::span<const std::uint64_t> definit
   }
   if (count.ok() && reader.at_end()) return false;
   return Error{Errc::corrupt, "cannot read the list of streams of a segment"};
-}
-
-// Returns null unless an earlier scan has left the segment decoded.
-static std::shared_ptr<const SegmentColumns> find_decoded(ScanCache* cache,
-                                                          const HeadSegment& segment) {
-  if (cache == nullptr) return nullptr;
-  auto found = cache->head_cache != nullptr ? cache->head_cache->find(segment) : nullptr;
-  return found != nullptr ? found : cache->find(segment.id);
-}
-
-// Decodes all of a segment for later scans. Returns null if no cache wants it, or if it is damaged.
-static std::shared_ptr<const SegmentColumns> keep_decoded(ScanCache* cache,
-                                                          const HeadSegment& segment) {
-  if (cache == nullptr) return nullptr;
-  auto kept = cache->head_cache != nullptr ? cache->head_cache->add(segment) : nullptr;
-  if (kept != nullptr || !cache->wants(segment.id)) return kept;
-  Result<SegmentColumns> whole = SegmentColumns::decode(
-      segment.body, segment.log->log, segment.entries.first, segment.entries.last);
-  if (!whole.ok()) return nullptr;
-  kept = std::make_shared<const SegmentColumns>(*std::move(whole));
-  cache->add(segment.id, kept);
-  return kept;
-}
-
-Result<bool> has_stream(const Snapshot& snapshot, const HeadSegment& segment,
-                        std::span<const std::uint64_t> definitions) {
-  if (definitions.empty()) return true;
-  if (const auto decoded = find_decoded(snapshot.cache.get(), segment)) {
-    return std::ranges::any_of(decoded->shapes, [definitions](const ColumnShape& shape) {
-      return std::ranges::binary_search(definitions, shape.stream);
-    });
-  }
-  DUNLIN_ASSIGN(storage::Statement select,
-                snapshot.db->cached("SELECT streams FROM segments WHERE id = ?1"));
-  DUNLIN_TRY(select.with(segment.id).step());
-  return has_stream(select.blob(0), definitions);
 }
 
 Resolver::Resolver(Snapshot& snapshot, const WantedFields& wanted, bool head)
@@ -180,6 +143,14 @@ Result<std::vector<StoredSeries>> Resolver::related(const Catalog::Log& log,
 
 // ---- where duplicates may be ----
 
+bool Resolver::Mixed::is_part_of(const Mixed* other) const {
+  if (other == nullptr || other->key() < JoinedHead::kIdBase)
+    return other != nullptr && key() == other->key();
+  const HeadSegment& joined = other->segment;
+  return !chunk && segment.log == joined.log && segment.entries.first >= joined.entries.first &&
+         segment.entries.last <= joined.entries.last;
+}
+
 std::vector<std::uint64_t> Resolver::definitions_with_points(const Catalog::Log& log) const {
   std::vector<std::uint64_t> points;
   const auto& streams = all_.table ? catalog_.tables() : catalog_.streams();
@@ -196,6 +167,12 @@ std::vector<std::uint64_t> Resolver::definitions_with_points(const Catalog::Log&
 // On a gateway, this reads only the index, and so lists the segments of all streams.
 Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
   if (definitions_with_points(log).empty()) return {};
+  const JoinedHead* const joined = snapshot_.cache ? &snapshot_.cache->joined : nullptr;
+  if (joined != nullptr && joined->log == log.id && joined->columns != nullptr) {
+    for (const JoinedHead::Segment& each : joined->segments)
+      out.mixed.push_back({each.times, {&log, each.id, each.entries}});
+    return {};
+  }
   const auto anchored = [&log](const std::string& extreme) {
     const std::string column = "time_" + extreme;
     if (log.boots->by_number.empty()) return column;
@@ -221,16 +198,19 @@ Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
 Result<bool> Resolver::overlaps(const Mixed& source, TimeSpan times) {
   if (!source.times.overlaps(times)) return false;
   if (!source.chunk && !source.has_points) {
-    DUNLIN_ASSIGN(source.has_points, has_stream(snapshot_, source.segment,
-                                                definitions_with_points(*source.segment.log)));
+    DUNLIN_ASSIGN(storage::Statement select,
+                  snapshot_.db->cached("SELECT streams FROM segments WHERE id = ?1"));
+    DUNLIN_TRY(select.with(source.segment.id).step());
+    DUNLIN_ASSIGN(source.has_points,
+                  has_stream(select.blob(0), definitions_with_points(*source.segment.log)));
   }
   return source.has_points.value_or(true);
 }
 
-// Applies overlaps() to each segment and chunk of a device, except the one with the key `own`.
-Result<bool> Resolver::overlaps(const Device& device, TimeSpan times, std::int64_t own) {
+// Applies overlaps() to each segment and chunk of a device, except those of `own`.
+Result<bool> Resolver::overlaps(const Device& device, TimeSpan times, const Mixed* own) {
   for (const Mixed& each : device.mixed) {
-    if (each.key() == own) continue;
+    if (each.is_part_of(own)) continue;
     DUNLIN_ASSIGN(const bool found, overlaps(each, times));
     if (found) return true;
   }
@@ -281,9 +261,12 @@ Result<void> Resolver::decode_neighbour(const Chunk& chunk, const WantedFields& 
 Result<void> Resolver::decode(const Mixed& source, const WantedFields& wanted, SegmentRows& out) {
   if (source.chunk) return decode_neighbour(*source.chunk, wanted, out);
   auto [log, id, entries, body] = source.segment;
+  if (id >= JoinedHead::kIdBase) {
+    out.select(snapshot_.cache->joined.columns, *log, entries, wanted);
+    return {};
+  }
   ScanCache* const cache = wanted.stream ? snapshot_.cache.get() : nullptr;
-  std::shared_ptr<const SegmentColumns> whole = find_decoded(cache, source.segment);
-  if (whole == nullptr) {
+  if (cache == nullptr || cache->find(id) == nullptr) {
     storage::Statement select;
     if (body.empty()) {
       DUNLIN_ASSIGN(select, snapshot_.db->cached("SELECT body FROM segments WHERE id = ?1"));
@@ -291,16 +274,22 @@ Result<void> Resolver::decode(const Mixed& source, const WantedFields& wanted, S
       if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
       body = select.blob(0);
     }
-    whole = keep_decoded(cache, {log, id, entries, body});
-    if (whole == nullptr) return out.decode(body, *log, entries.first, entries.last, wanted);
+    if (cache == nullptr || !cache->wants(id))
+      return out.decode(body, *log, entries.first, entries.last, wanted);
+    Result<SegmentColumns> whole = SegmentColumns::decode(body, log->log, entries);
+    // The damage may not concern the wanted fields.
+    if (!whole.ok()) return out.decode(body, *log, entries.first, entries.last, wanted);
+    cache->add(id, std::make_shared<const SegmentColumns>(*std::move(whole)));
   }
-  out.select(std::move(whole), *log, wanted);
+  out.select(cache->find(id), *log, entries, wanted);
   return {};
 }
 
 Result<std::shared_ptr<const Resolver::Digest>> Resolver::digest_of(const Mixed& source) {
   constexpr std::size_t kDigestBytesMax = 4 << 20;
-  if (const auto known = digests_.find(source.key()); known != digests_.end()) return known->second;
+  // The id of a joined head does not say which of its entries a scan has chosen.
+  const auto known = digests_.find(source.key());
+  if (known != digests_.end() && source.key() < JoinedHead::kIdBase) return known->second;
   const Catalog::Log& log = *source.segment.log;
   SegmentRows rows;
   DUNLIN_TRY(decode(source,
@@ -358,11 +347,11 @@ Result<std::shared_ptr<const Resolver::Digest>> Resolver::digest_of(const Mixed&
 
 // Adds the mixed sources that overlap some extents, roughly the latest first.
 Result<void> Resolver::add_mixed(const Device& device, std::span<const Extent> extents,
-                                 std::int64_t own, Neighbours& out) {
+                                 const Mixed* own, Neighbours& out) {
   TimeSpan times;
   for (const Extent& each : extents) times.extend(each.times);
   for (auto other = device.mixed.rbegin(); other != device.mixed.rend(); ++other) {
-    if (other->key() == own) continue;
+    if (other->is_part_of(own)) continue;
     DUNLIN_ASSIGN(const bool near, overlaps(*other, times));
     if (!near) continue;
     DUNLIN_ASSIGN(const auto theirs, digest_of(*other));
@@ -381,14 +370,14 @@ Result<void> Resolver::add_mixed(const Device& device, std::span<const Extent> e
 Result<void> Resolver::add_mixed(const StoredSeries& series, TimeSpan times, Neighbours& out) {
   if (!head_) return {};
   DUNLIN_ASSIGN(const Device* const device, listed_device(*series.log));
-  DUNLIN_ASSIGN(const bool near, overlaps(*device, times, 0));
+  DUNLIN_ASSIGN(const bool near, overlaps(*device, times, nullptr));
   if (!near) return {};
   DUNLIN_ASSIGN(const std::optional<storage::SeriesInfo> info, history_.series(series.id));
   if (!info) return {Errc::corrupt, "a series of the history is missing"};
   DUNLIN_ASSIGN(const auto outcomes, outcomes_of(*series.log, *series.shape, info->key.tags));
   std::vector<Extent> extents;
   for (const std::uint64_t outcome : outcomes) extents.push_back({outcome, times});
-  return add_mixed(*device, extents, 0, out);
+  return add_mixed(*device, extents, nullptr, out);
 }
 
 Result<bool> Resolver::overlaps_head(const StoredSeries& series, TimeSpan times) {
@@ -425,7 +414,8 @@ Result<bool> Resolver::has_unique_times(const HeadSegment& segment, const Segmen
   }
   DUNLIN_ASSIGN(const Device* const device, listed_device(*segment.log));
   if (device->compacted.overlaps(times)) return false;
-  DUNLIN_ASSIGN(const bool shared, overlaps(*device, times, segment.id));
+  const Mixed own{times, segment};
+  DUNLIN_ASSIGN(const bool shared, overlaps(*device, times, &own));
   return !shared;
 }
 
@@ -438,7 +428,7 @@ Result<void> Resolver::add_neighbours(const Mixed& own, Neighbours& out) {
     DUNLIN_ASSIGN(const std::vector<StoredSeries> all, related(log, *shape, tags));
     DUNLIN_TRY(add_chunks(all, times, out));
   }
-  return add_mixed(*device, digest->extents, own.key(), out);
+  return add_mixed(*device, digest->extents, &own, out);
 }
 
 // ---- readings ----

@@ -10,16 +10,13 @@ namespace dunlin::series {
 // empty list stands for all.
 Result<bool> has_stream(ByteView streams, std::span<const std::uint64_t> definitions);
 
-// A stored segment.
+// A stored segment, or a part of ScanCache::joined.
 struct HeadSegment {
   const Catalog::Log* log = nullptr;
   std::int64_t id = 0;
   Interval entries = {};
   ByteView body = {};  // empty unless the caller has it at hand
 };
-// Does the same as has_stream() above, for a caller that has not read that column.
-Result<bool> has_stream(const Snapshot& snapshot, const HeadSegment& segment,
-                        std::span<const std::uint64_t> definitions);
 
 // Turns readings as they were written into readings as queries show them: it leaves out revoked
 // entries, lets points replace each other, and applies corrections (docs/internals/history.md).
@@ -75,6 +72,7 @@ class Resolver {
     std::shared_ptr<const Chunk> chunk = {};
     mutable std::optional<bool> has_points = {};  // of the stream; see overlaps()
     std::int64_t key() const { return chunk ? -chunk->info.id : segment.id; }
+    bool is_part_of(const Mixed* other) const;  // `other` may be null
   };
   struct Device {
     std::vector<const Catalog::Log*> logs;
@@ -107,13 +105,13 @@ class Resolver {
   std::vector<std::uint64_t> definitions_with_points(const Catalog::Log& log) const;
   Result<void> list_segments(const Catalog::Log& log, Device& out);
   Result<bool> overlaps(const Mixed& source, TimeSpan times);
-  Result<bool> overlaps(const Device& device, TimeSpan times, std::int64_t own);
+  Result<bool> overlaps(const Device& device, TimeSpan times, const Mixed* own);
   Result<void> list_joined(Device& device, const Catalog::Stream& stream);
   Result<std::vector<std::uint64_t>> outcomes_of(const Catalog::Log& log,
                                                  const Catalog::Shape& shape,
                                                  std::string_view tags);
   Result<std::shared_ptr<const Digest>> digest_of(const Mixed& source);
-  Result<void> add_mixed(const Device& device, std::span<const Extent> extents, std::int64_t own,
+  Result<void> add_mixed(const Device& device, std::span<const Extent> extents, const Mixed* own,
                          Neighbours& out);
   Result<void> add_mixed(const StoredSeries& series, TimeSpan times, Neighbours& out);
   Result<void> add_chunks(std::span<const StoredSeries> all, TimeSpan times, Neighbours& out);

@@ -3,8 +3,8 @@
 #include <memory>
 #include <unordered_map>
 
+#include "common/series/scan/head_cache.h"
 #include "common/series/scan/head_index.h"
-#include "common/series/scan/segment_columns.h"
 #include "common/storage/history/history.h"
 
 namespace dunlin::series {
@@ -24,8 +24,7 @@ class ScanCache {
   bool has_head = true, has_gaps = true, has_mixed_series = true;
 
   std::shared_ptr<HeadCache> head_cache;  // null without `heads`
-
-  // These functions serve the segments that `head_cache` refuses.
+  JoinedHead joined;  // the last result of HeadCache::join(), which the Resolver reads
 
   // Returns whether a head segment is worth decoding whole, because several scans have asked.
   bool wants(std::int64_t segment);

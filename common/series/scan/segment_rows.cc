@@ -186,7 +186,7 @@ Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq fir
     return Error{Errc::corrupt, "segment " + std::to_string(first) + ".." + std::to_string(last) +
                                     " of log " + log.log.to_string() + ": " + what};
   };
-  Result<Bytes> payload = stored_payload(body, log.log, first, last);
+  Result<Bytes> payload = stored_payload(body, log.log, {first, last});
   if (!payload.ok()) return damaged(payload.error().message());
   payload_ = *std::move(payload);
   const Result<void> read_back =
@@ -197,7 +197,7 @@ Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq fir
 }
 
 void SegmentRows::select(std::shared_ptr<const SegmentColumns> whole, const Catalog::Log& log,
-                         const WantedFields& wanted) {
+                         Interval entries, const WantedFields& wanted) {
   clear();
   payload_.clear();
   whole_ = std::move(whole);
@@ -226,7 +226,7 @@ void SegmentRows::select(std::shared_ptr<const SegmentColumns> whole, const Cata
     }
     widen(to);
   }
-  add_parts(whole_->batches, whole_->shapes, log, whole_->first, wanted);
+  add_parts(whole_->batches, whole_->shapes, log, entries, wanted);
 }
 
 std::size_t SegmentRows::bytes() const {
@@ -318,24 +318,33 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
     DUNLIN_TRY(read_fields(in, wanted, i + 1 == columns_.size(), columns_[i]));
     widen(columns_[i]);
   }
-  add_parts(list_batches(operations, common), in.shapes(), log, first, wanted);
+  add_parts(list_batches(operations, common, first), in.shapes(), log, {first, kSeqMax}, wanted);
   return {};
 }
 
 void SegmentRows::add_parts(std::span<const StoredBatch> batches,
-                            std::span<const ColumnShape> shapes, const Catalog::Log& log, Seq first,
-                            const WantedFields& wanted) {
+                            std::span<const ColumnShape> shapes, const Catalog::Log& log,
+                            Interval entries, const WantedFields& wanted) {
+  const bool joins = whole_ != nullptr && whole_->joined && !wanted.corrected && !wanted.rows;
   std::vector<std::size_t> next_row(columns_.size());
   std::uint64_t cells = 0;
   for (const StoredBatch& batch : batches) {
     const ColumnShape& stored = shapes[batch.shape];
     Columns& columns = columns_[batch.shape];
-    const std::size_t begin = next_row[batch.shape], end = next_row[batch.shape] += batch.rows;
+    const std::size_t begin = next_row[batch.shape], end = begin + batch.rows;
+    next_row[batch.shape] = end;
     const std::uint64_t fields = columns.shape != nullptr ? columns.fields.size() : stored.fields;
     const std::uint64_t before = std::exchange(cells, cells + batch.rows * (fields + 1));
     if (batch.rows == 0 || columns.shape == nullptr) continue;
-    Part& part = parts_.emplace_back(Part{&columns, begin, end, first + batch.entry, 0, before});
-    if (wanted.entries) columns.entries.resize(end, to_signed(part.seq));
+    if (wanted.entries) {
+      while (columns.entries.size() < end) columns.entries.push_back(to_signed(batch.seq));
+    }
+    if (batch.seq < entries.first || batch.seq > entries.last) continue;
+    if (joins && !parts_.empty() && parts_.back().columns == &columns) {
+      parts_.back().end = end;
+      continue;
+    }
+    Part& part = parts_.emplace_back(Part{&columns, begin, end, batch.seq, 0, before});
     if (!stored.has_boot) continue;
     part.started = log.boots->offset(batch.boot);
     part.provisional = log.boots->is_provisional(batch.boot);

@@ -169,9 +169,10 @@ class SegmentRows {
   // Does the same for the result of a Follower. Rebuilt entries get all streams and columns.
   Result<void> decode(const FollowedSegment& segment, const Catalog::Log& log,
                       const WantedFields& wanted);
-  // Gives the result of decode() by copying from the segment's decoded columns.
+  // Gives the result of decode() for some entries, by copying from decoded columns. If these are
+  // joined, a part spans adjacent entries, unless `wanted` has `corrected` or `rows`.
   void select(std::shared_ptr<const SegmentColumns> whole, const Catalog::Log& log,
-              const WantedFields& wanted);
+              Interval entries, const WantedFields& wanted);
   std::size_t bytes() const;  // estimates the memory of a segment
   // A reading among decoded chunks.
   struct Picked {
@@ -214,7 +215,7 @@ class SegmentRows {
   Result<void> read_fields(ColumnReader& in, const WantedFields& wanted, bool is_last,
                            Columns& out);
   void add_parts(std::span<const StoredBatch> batches, std::span<const ColumnShape> shapes,
-                 const Catalog::Log& log, Seq first, const WantedFields& wanted);
+                 const Catalog::Log& log, Interval entries, const WantedFields& wanted);
 
   Bytes payload_;                                // the fields' text values point into this buffer
   std::list<std::string> texts_;                 // or into these, after change()

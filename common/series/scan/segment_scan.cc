@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "common/core/log/limits.h"
-#include "common/series/scan/head_cache.h"
 #include "common/series/scan/scan_cache.h"
 
 namespace dunlin::series {
@@ -36,9 +35,7 @@ Result<void> SegmentScan::prepare() {
     (s.id IN (SELECT segment FROM boot_spans) AND EXISTS (SELECT 1 FROM anchored_spans a
       WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7)))
   AND (NOT ?8 OR time_min = -9223372036854775808 OR s.id IN (SELECT segment FROM boot_spans)))sql";
-  // If the cache probably has the segments (?11), the statement reads only the index. The rows of
-  // lone segments each lie on another page.
-  std::string sql = "SELECT id, first, last, iif(?11, NULL, streams)";
+  std::string sql = "SELECT id, first, last, streams";
   if (enough_) {
     const std::string newest =
         log_->log->boots->by_number.empty()
@@ -56,7 +53,7 @@ Result<void> SegmentScan::prepare() {
            " ORDER BY 5 DESC, first";
   } else {
     // A short body lies on the page of its row, and a second query would cost more than its copy.
-    sql += ", iif(NOT ?11 AND length(body) < 400, body, NULL) FROM" + table + " WHERE" + selected +
+    sql += ", iif(length(body) < 400, body, NULL) FROM" + table + " WHERE" + selected +
            " ORDER BY log, first, last";
   }
   DUNLIN_ASSIGN(segments_, snapshot.db->cached(sql));
@@ -140,10 +137,6 @@ Result<bool> SegmentScan::next_log() {
   segments_.with(log_->log->id, std::max(filter.seq_min, longest) - longest, filter.seq_max,
                  filter.seq_min, filter.timed, filter.time_min, filter.time_max, filter.untimed);
   if (enough_) segments_.bind(9, std::int64_t{1}).bind(10, ScanFilter::kHighest);
-  const ScanCache* const cache = filter.wanted.stream ? index_.snapshot().cache.get() : nullptr;
-  const bool cached =
-      cache != nullptr && cache->head_cache != nullptr && cache->head_cache->has_log(log_->log->id);
-  segments_.bind(11, std::int64_t{cached});
   return true;
 }
 
@@ -172,8 +165,43 @@ Result<bool> SegmentScan::next_chunk() {
   return false;
 }
 
+// Returns whether the cache has the log's head, and matches() need not look at single entries.
+Result<bool> SegmentScan::joins_head() {
+  const ScanFilter& filter = index_.filter();
+  ScanCache* const cache = index_.snapshot().cache.get();
+  if (cache == nullptr || cache->head_cache == nullptr || enough_ || !filter.only_unindexed ||
+      !filter.wanted.stream || filter.seq_min > 1 || filter.seq_max < ScanFilter::kHighest ||
+      log().last < kSeqMax)
+    return false;
+  cache->joined = cache->head_cache->join(*index_.snapshot().db, log());
+  if (cache->joined.columns == nullptr) return false;
+  const std::vector<JoinedHead::Segment>& all = cache->joined.segments;
+  DUNLIN_ASSIGN(skipped_, index_.compacted_entries(*log_));
+  return !skipped_.intersects({all.front().entries.first, all.back().entries.last});
+}
+
+Result<bool> SegmentScan::read_joined_head() {
+  seen_ = kSeqMax;
+  Interval entries{kSeqMax, 0};
+  for (const JoinedHead::Segment& each : index_.snapshot().cache->joined.segments) {
+    if (each.times.overlaps(index_.times()))
+      entries = {std::min(entries.first, each.entries.first), each.entries.last};
+  }
+  if (entries.last == 0) return false;
+  source_ = 0;
+  DUNLIN_TRY(index_.decode({source_log_, JoinedHead::kIdBase + log().id, entries}, rows_));
+  source_ = JoinedHead::kIdBase + log().id;
+  return true;
+}
+
 Result<bool> SegmentScan::next_segment() {
   source_log_ = log_->log;
+  DUNLIN_ASSIGN(const bool joins, seen_ == 0 ? joins_head() : false);
+  if (joins) return read_joined_head();
+  if (seen_ == kSeqMax) {
+    segments_.reset();
+    return false;
+  }
   DUNLIN_FOR_EACH_ROW(segments_) {
     const Interval entries{static_cast<Seq>(segments_.integer(1)),
                            static_cast<Seq>(segments_.integer(2))};
@@ -186,15 +214,12 @@ Result<bool> SegmentScan::next_segment() {
       continue;
     }
     if (entries.last <= seen_ || entries.first > log().last) continue;
-    const std::int64_t id = segments_.integer(0);
-    DUNLIN_ASSIGN(const bool wanted,
-                  sqlite3_column_type(segments_.raw(), 3) == SQLITE_NULL
-                      ? has_stream(index_.snapshot(), {source_log_, id, entries}, log_->ids)
-                      : has_stream(segments_.blob(3), log_->ids));
+    DUNLIN_ASSIGN(const bool wanted, has_stream(segments_.blob(3), log_->ids));
     if (!wanted) continue;
     DUNLIN_ASSIGN(skipped_, index_.compacted_entries(*log_));
     if (seen_ >= entries.first) skipped_.insert({entries.first, seen_});
     if (!enough_) seen_ = entries.last;
+    const std::int64_t id = segments_.integer(0);
     if (id == source_) return true;
     source_ = 0;
     const ByteView body = enough_ ? ByteView() : segments_.blob(4);

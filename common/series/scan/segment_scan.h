@@ -18,6 +18,9 @@ struct ReadingPlace {
 //
 // Segments of a log may overlap each other and history. An entry that occurs in several is returned
 // only once: from history, or else from the segment that starts earliest.
+//
+// With ScanFilter::only_unindexed, the head of a log may come as one source (head_cache.h). Its
+// batches then span entries, and its id does not name the same readings in another scan.
 class SegmentScan {
  public:
   // `snapshot` must outlive the scan.
@@ -57,6 +60,8 @@ class SegmentScan {
   Result<bool> next_log();
   Result<bool> next_chunk();
   Result<bool> next_segment();
+  Result<bool> joins_head();
+  Result<bool> read_joined_head();
 
   ChunkIndex index_;
   Enough enough_;

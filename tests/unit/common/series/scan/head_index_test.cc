@@ -86,7 +86,7 @@ TEST_F(IndexedHead, AQueryDecodesOnlyTheSegmentsThatItNeeds) {
     if (second == 4) update();
   }
   EXPECT_EQ(decoded_for("air WHERE room = 'r3'"), 8U);
-  EXPECT_EQ(decoded_for("air('1h') WHERE room = 'r3'"), 8U);
+  EXPECT_EQ(decoded_for("air('1h') WHERE room = 'r3'"), 1U);  // the joined head
   EXPECT_EQ(decoded_for("air('latest')"), kDevices);
 }
 
