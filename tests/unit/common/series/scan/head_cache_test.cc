@@ -152,10 +152,10 @@ TEST_F(CachedHead, AnswersEqualThoseOfAReaderWithoutTheCache) {
     const std::int64_t late =
         random.below(12) == 0 ? static_cast<std::int64_t>(random.below(9)) : 0;
     Samples point{
-        .stream = wide ? kWide : kNarrow, .boot = {}, .base = kStart, .rows = Rows(wide ? 4 : 3)};
+        .stream = wide ? kWide : kNarrow, .boot = {}, .base = kStart, .rows = Rows(wide ? 4U : 3U)};
     point.rows.begin_row(kStart + (step - late) * kSecond);
     point.rows.add_text("home");
-    point.rows.add_text("b" + std::to_string(random.below(step < 100 ? 1 : 3)));
+    point.rows.add_text("b" + std::to_string(random.below(step < 100 ? 1U : 3U)));
     random.below(9) == 0 ? point.rows.add_missing() : point.rows.add_integer(step);
     if (wide) point.rows.add_text("note " + std::to_string(random.below(60)));
     devices_[0].append({std::move(point)});
