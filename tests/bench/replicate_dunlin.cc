@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "common/base/ids.h"
-#include "common/core/replication/origin/origin.h"
+#include "common/core/replication/origin/origin_options.h"
 #include "common/query/query.h"
 #include "common/storage/sqlite.h"
 #include "tests/bench/byte_counter.h"

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/text/text.h"
+#include "common/core/replication/origin/origin.h"
 #include "common/core/replication/peers/micro_peer.h"
 #include "common/core/replication/repair/former_logs.h"
 
@@ -28,8 +29,8 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
                options_.role,
                options_.in_group.has_value()},
       uplink_(context_, options_.uplink),
-      origin_(context_, uplink_, options_.origin),
-      branch_repair_(context_, origin_, uplink_),
+      origin_(std::make_unique<Origin>(context_, uplink_, options_.origin)),
+      branch_repair_(context_, *origin_, uplink_),
       forwarder_(context_, table_access_),
       fetcher_(context_, options_.receiver, [this](const LogId& log) { return wants(log); }),
       receiver_(context_, fetcher_, forwarder_, options_.receiver),
@@ -39,7 +40,7 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
       authority_relay_(context_, receiver_, keeps_others()),
       responder_(context_, options_.link.catch_up_bytes_per_second),
       time_sync_(context_),
-      pacer_(context_, origin_, uplink_, responder_, options_.link) {
+      pacer_(context_, *origin_, uplink_, responder_, options_.link) {
   context_.budget = Budget(options_.link);
   context_.former_nodes = options_.former_nodes;
   context_.schedule.paced = options_.link.paced();
@@ -51,6 +52,8 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
   if (context_.peers.backbone()) anti_entropy_.keep(*context_.peers.backbone());
   if (options_.interest.keeps_cell()) anti_entropy_.keep(0);
 }
+
+Replica::~Replica() = default;
 
 Result<void> Replica::start(const Moment& now, ReplicaStart start) {
   context_.epoch = start.epoch;
@@ -77,7 +80,7 @@ Result<void> Replica::start(const Moment& now, ReplicaStart start) {
   pacer_.start(now);
   DUNLIN_ASSIGN(will_, make_hello(now, NodeState::down));
   uplink_.start(now);
-  DUNLIN_TRY(origin_.start(now, start.own_streams, start.own_lost, start.unanchored));
+  origin_->start(now, start.own_streams, start.own_lost, std::move(start.unanchored));
   after_step(now);
   return {};
 }
@@ -90,14 +93,14 @@ Result<void> Replica::step(const Moment& now, Input input) {
 }
 
 Result<void> Replica::on_input(const Moment& now, const Input& input) {
-  if (const auto* append = std::get_if<Append>(&input)) return origin_.append(now, *append);
-  if (const auto* change = std::get_if<Change>(&input)) return origin_.change(now, *change);
+  if (const auto* append = std::get_if<Append>(&input)) return origin_->append(now, *append);
+  if (const auto* change = std::get_if<Change>(&input)) return origin_->change(now, *change);
   if (const auto* received = std::get_if<Received>(&input)) return on_received(now, *received);
   if (std::holds_alternative<Flush>(input)) {
-    origin_.flush(now);
+    origin_->flush(now);
     presence_tracker_.save(now);
   } else if (std::holds_alternative<ExpectChange>(input)) {
-    origin_.expect_change(now);
+    origin_->expect_change(now);
   } else if (std::holds_alternative<LinkUp>(input)) {
     on_link_up(now);
   } else if (std::holds_alternative<LinkDown>(input)) {
@@ -119,7 +122,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
       return {};
     }
     DUNLIN_CHECK(presence_tracker_.on_write_finished(*write) ||
-                 origin_.on_write_finished(now, *write) ||
+                 origin_->on_write_finished(now, *write) ||
                  receiver_.on_write_finished(now, *write));
   } else if (const auto* read = std::get_if<ReadFinished>(&input)) {
     // Offer the result to each component in turn. If none still waits for this read, drop the
@@ -128,7 +131,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
            authority_relay_.on_read_finished(*read) || responder_.on_read_finished(now, *read) ||
            pacer_.on_read_finished(now, *read));
   } else if (const auto* listed = std::get_if<OldestListed>(&input)) {
-    DUNLIN_CHECK(origin_.on_oldest_listed(now, *listed));
+    DUNLIN_CHECK(origin_->room().on_oldest_listed(now, *listed));
   } else if (const auto* used = std::get_if<StorageUsed>(&input)) {
     context_.storage = {used->bytes, used->disk_free, used->written};
     uplink_.on_disk_measured(now, used->disk_free);
@@ -136,7 +139,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     // Free pages do not count, because readings have been dropped to gain them.
     if (const auto kept = used->free_beyond_limit)
       context_.table_logs.stretch(used->disk_free - std::min(used->disk_free, *kept));
-    origin_.on_storage_used(*used);
+    origin_->room().on_storage_used(*used);
   } else if (const auto* retire = std::get_if<Retire>(&input)) {
     on_retire(now, *retire);
   } else if (const auto* released = std::get_if<Reconsider>(&input)) {
@@ -163,6 +166,14 @@ std::optional<Output> Replica::poll() {
   return std::nullopt;
 }
 
+bool Replica::admits(const std::string& stream, bool may_be_new) const {
+  return origin_->streams().admits(stream, may_be_new);
+}
+
+bool Replica::owns_epoch() const {
+  return origin_->owns_epoch() && !has_twin_;
+}
+
 // Passes results between the replica's components after each input. The comments below say
 // where the order matters.
 void Replica::after_step(const Moment& now) {
@@ -172,15 +183,15 @@ void Replica::after_step(const Moment& now) {
 
   const Uplink::News news = uplink_.take_news();
   // A peer stores no Acks, because each new link repeats them.
-  if (news.acks && !context_.in_group) origin_.on_acks_changed(now);
+  if (news.acks && !context_.in_group) origin_->on_acks_changed(now);
   if (news.acks) uplink_.forget_delivered();
   if (!news.written.empty()) {
     context_.schedule.paced ? pacer_.on_written(now, news.written)
                             : forwarder_.written(news.written);
   }
   if (context_.in_group && !news.written.empty()) anti_entropy_.on_written(now);
-  if (news.restored && origin_.owns_epoch()) {
-    origin_.begin_epoch(now);
+  if (news.restored && origin_->owns_epoch()) {
+    origin_->writer().begin_epoch(now);
     anti_entropy_.compare_soon(now);  // we now accept the other entries of the former epoch
   }
   if (news.round_due) pacer_.on_gateway_up();
@@ -192,7 +203,7 @@ void Replica::after_step(const Moment& now) {
     branch_repair_.begin(now, stray);
   }
   for (const Vector::Item& item : news.ended) seal_schedule_.heard(now, item);
-  origin_.end_logs(now, seal_schedule_.take_due(now));
+  origin_->end_logs(now, seal_schedule_.take_due(now));
 
   // Let these components continue their pending work; their order does not matter. Any results that
   // they produce are passed on after the replica's next input.
@@ -202,7 +213,7 @@ void Replica::after_step(const Moment& now) {
   anti_entropy_.relay(now, std::move(stored));
   anti_entropy_.tick(now);
   subscriber_.tick(now);
-  origin_.check_clock(now);
+  origin_->anchors().check_clock(now);
   pacer_.tick(now);
 
   // Announce this node again if peers need its time, or if it may now list its logs because they
@@ -222,7 +233,7 @@ void Replica::after_step(const Moment& now) {
 void Replica::on_deadline(const Moment& now) {
   const auto due = [&](Timer timer) { return context_.timers.due(timer, now.mono); };
   forwarder_.check_suspension(now);  // check for a process suspension whenever any timer fires
-  if (due(Timer::own_log)) origin_.on_deadline(now);
+  if (due(Timer::own_log)) origin_->on_deadline(now);
   if (due(Timer::push_timeout)) uplink_.on_push_timeout(now);
   if (due(Timer::probe)) uplink_.on_probe(now);
   if (due(Timer::idle)) uplink_.on_idle(now);
@@ -244,7 +255,7 @@ void Replica::on_deadline(const Moment& now) {
 // timers themselves.
 void Replica::set_timers() {
   Timers& timers = context_.timers;
-  timers[Timer::own_log] = origin_.next_deadline();
+  timers[Timer::own_log] = origin_->next_deadline();
   timers[Timer::push_timeout] = uplink_.push_timeout();
   timers[Timer::repair] = branch_repair_.next_deadline();
   timers[Timer::fetch] = fetcher_.next_deadline();
@@ -270,7 +281,7 @@ void Replica::on_retire(const Moment& now, const Retire& retire) {
     context_.notice(Notice::Kind::cut, self(),
                     "dropped the oldest " + count_of(readings, "reading") + " to make room");
   }
-  origin_.on_retire(now, own);
+  origin_->room().on_retire(now, own);
   if (!foreign.segments.empty()) receiver_.on_retire(std::move(foreign));
 }
 

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "common/core/replication/link/pacer.h"
-#include "common/core/replication/origin/origin.h"
+#include "common/core/replication/origin/origin_options.h"
 #include "common/core/replication/origin/seal_schedule.h"
 #include "common/core/replication/origin/time_sync.h"
 #include "common/core/replication/peers/authority_relay.h"
@@ -20,6 +20,8 @@
 #include "common/core/replication/status.h"
 
 namespace dunlin::replication {
+
+class Origin;
 
 // The defaults suit no role fully: set `uplink.pushes` only on agents, and `receiver.archives` only
 // on gateways.
@@ -85,6 +87,7 @@ class Replica {
  public:
   // `signer` and `verifier` must outlive the replica.
   Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& verifier);
+  ~Replica();
 
   // Call it once, before the first step().
   Result<void> start(const Moment& now, ReplicaStart start);
@@ -133,9 +136,8 @@ class Replica {
   const NodeId& self() const { return context_.self(); }
   Epoch epoch() const { return context_.epoch; }
   bool revoked(const NodeId& node) const { return context_.members.revoked(node); }
-  bool admits(const std::string& stream, bool may_be_new) const {
-    return origin_.admits(stream, may_be_new);
-  }
+  // Returns whether the log has this stream, or may get it within the inputs' share.
+  bool admits(const std::string& stream, bool may_be_new) const;
   // Returns how many gateways are known to store an entry that this node wrote. A gateway includes
   // itself. In a group, counts the other peers.
   std::size_t gateways_holding(const LogId& log, Seq seq) const;
@@ -145,7 +147,7 @@ class Replica {
   // counts only those whose tables this node has caught up with.
   std::size_t peers_up_to_date() const;
   // Returns whether the next start may continue the present epoch, if nothing changes the database.
-  bool owns_epoch() const { return origin_.owns_epoch() && !has_twin_; }
+  bool owns_epoch() const;
   // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
   bool delivered(Track track) const;
   // Returns the public key of a peer that is up, else null.
@@ -234,7 +236,7 @@ class Replica {
   Context context_;
   TableAccess table_access_{context_.peers, context_.members, options_.awaits_table_grants};
   Uplink uplink_;
-  Origin origin_;
+  std::unique_ptr<Origin> origin_;  // apart, so that its parts stay out of this header
   BranchRepair branch_repair_;
   SealSchedule seal_schedule_;
   Forwarder forwarder_;

@@ -5,6 +5,7 @@
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/repeat_marks.h"
+#include "common/core/replication/origin/origin.h"
 #include "common/core/replication/peers/micro_peer.h"
 #include "common/core/replication/repair/former_logs.h"
 #include "common/core/replication/replica.h"
@@ -388,8 +389,8 @@ Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack&
       mark.begin_row(now.utc);
       mark.add_text(kCountersInDoubt);
       mark.add_integer(now.utc);
-      if (!origin_.append(now, {repeat_marks_schema(), std::move(mark)}).ok()) continue;
-      origin_.flush(now);
+      if (!origin_->append(now, {repeat_marks_schema(), std::move(mark)}).ok()) continue;
+      origin_->flush(now);
     }
     same = true;
     context_.table.log(id).state.roll_back(0, chain_start(id));

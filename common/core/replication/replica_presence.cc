@@ -1,6 +1,7 @@
 // The part of Replica that announces this node (Hello messages) and tracks which peers are online.
 #include <algorithm>
 
+#include "common/core/replication/origin/origin.h"
 #include "common/core/replication/peers/micro_peer.h"
 #include "common/core/replication/replica.h"
 
@@ -442,7 +443,7 @@ void Replica::expel(const Moment& now, const NodeId& node) {
   on_peer_down(now, node);
   // An ordinary agent stores no certificates, so it cannot tell whether the node was a gateway.
   if (!keeps_others() || context_.members.is_gateway(node)) {
-    if (uplink_.forget(node)) origin_.store_acks(now);
+    if (uplink_.forget(node)) origin_->writer().store_acks(now);
   }
   const PeerRecord* const peer = context_.peers.find(node);
   const bool kept_others =

@@ -1,5 +1,6 @@
 #include <limits>
 
+#include "common/core/replication/origin/origin.h"
 #include "common/core/replication/peers/micro_peer.h"
 #include "common/core/replication/replica.h"
 
@@ -175,7 +176,7 @@ std::size_t Replica::peers_up_to_date() const {
   const auto counts = [&](const auto& peer) {
     return peer.second.caught_up && has_all(peer.first);
   };
-  return origin_.owns_epoch()
+  return origin_->owns_epoch()
              ? static_cast<std::size_t>(std::ranges::count_if(context_.peers.all(), counts))
              : 0;
 }

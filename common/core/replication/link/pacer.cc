@@ -4,6 +4,7 @@
 #include <bit>
 
 #include "common/core/log/limits.h"
+#include "common/core/replication/origin/origin.h"
 #include "common/core/replication/send/repack.h"
 
 namespace dunlin::replication {
@@ -211,7 +212,7 @@ bool Pacer::reached(Instant now, Instant at) {
 
 void Pacer::tick(const Moment& now) {
   wake_.reset();
-  if (origin_.take_need_for_summaries()) summarise(now);
+  if (origin_.room().take_need_for_summaries()) summarise(now);
   if (!options_.paced()) return;
   (void)reached(now.mono, now.mono + kDrainSpacing);  // the month may end
   (void)reached(now.mono, c_.budget.free_until());
@@ -261,11 +262,11 @@ void Pacer::advance_round(const Moment& now) {
   const auto enter = [&](Phase phase) {
     phase_ = phase;
     phase_began_ = now.mono;
-    awaited_entries_ = origin_.entries_cut();
+    awaited_entries_ = origin_.tracks().entries_cut();
   };
   // A disk that fails must not keep the agent from reporting that.
   const auto stored = [&] {
-    return origin_.entries_stored() >= awaited_entries_ ||
+    return origin_.writer().entries_stored() >= awaited_entries_ ||
            reached(now.mono, phase_began_ + kPhaseTimeout);
   };
   if (phase_ == Phase::waiting && reached(now.mono, round_at(now.mono))) {

@@ -7,6 +7,7 @@
 #include "common/base/time/backoff.h"
 #include "common/core/replication/link/summariser.h"
 #include "common/core/replication/send/responder.h"
+#include "common/core/replication/send/uplink.h"
 
 namespace dunlin::replication {
 

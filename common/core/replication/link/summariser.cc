@@ -4,6 +4,7 @@
 
 #include "common/core/codec/columns.h"
 #include "common/core/log/repeat_marks.h"
+#include "common/core/replication/origin/origin.h"
 
 namespace dunlin::replication {
 
@@ -27,7 +28,8 @@ void Summariser::begin(Limits limits) {
   for (const auto& [epoch, summarised] : c_.budget.memory().summarised) {
     const LogId log{c_.self(), epoch, kWithheldTrack};
     const LogRecord* const record = c_.table.find(log);
-    if (record == nullptr || record->state.head() <= summarised || origin_.moves(log)) continue;
+    if (record == nullptr || record->state.head() <= summarised || origin_.mover().moves(log))
+      continue;
     const Seq first = summarised + 1;
     run_ = Run{log, {first, record->state.head()}, limits, first, first, SummaryTable(period_)};
     return read();
@@ -47,7 +49,8 @@ bool Summariser::on_read_finished(const Moment& now, const ReadFinished& finishe
     c_.notice(Notice::Kind::storage_failed, c_.self(), finished.segments.error().message());
   // The next run begins with this batch again. Entries that a repair moves get summaries in their
   // new log.
-  if (failed || origin_.moves(run.log) || c_.table.log(run.log).state.head() < run.entries.last) {
+  if (failed || origin_.mover().moves(run.log) ||
+      c_.table.log(run.log).state.head() < run.entries.last) {
     run_.reset();
     return true;
   }
@@ -83,7 +86,8 @@ Result<void> Summariser::add(const StoredSegment& segment) {
     if (entry.seq != run.next || entry.seq > run.entries.last) continue;
     for (const Op& op : entry.ops) {
       const auto* samples = std::get_if<Samples>(&op);
-      const Define* const define = samples ? origin_.withheld_stream(samples->stream) : nullptr;
+      const Define* const define =
+          samples ? origin_.streams().with_summaries(samples->stream) : nullptr;
       if (define == nullptr) return {Errc::corrupt, "unknown stream"};
       run.table.add(*define, *samples);
       run.readings += samples->rows.size();

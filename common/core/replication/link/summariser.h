@@ -2,10 +2,12 @@
 
 #include <optional>
 
+#include "common/core/replication/context.h"
 #include "common/core/replication/link/summary_table.h"
-#include "common/core/replication/origin/origin.h"
 
 namespace dunlin::replication {
+
+class Origin;
 
 // Writes the summaries of withheld entries. It reads the entries back from storage, and the commit
 // with their summaries also stores how far it has come. So each entry has summaries exactly once,

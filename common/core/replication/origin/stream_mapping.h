@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <vector>
 
@@ -21,6 +22,10 @@ struct StreamMapping {
   bool identity = false;        // the incoming rows can be stored without conversion
   bool labels_dropped = false;  // the schema has no room for some labels or states
 };
+
+inline bool has_tags(const StreamSchema& schema) {
+  return std::ranges::find(schema.fields, FieldType::tag, &Field::type) != schema.fields.end();
+}
 
 // Maps the fields of incoming rows to the stream's stored schema `latest`, whose id is 0 for a new
 // stream. If the rows need more fields or wider types, the result has a new schema version with the

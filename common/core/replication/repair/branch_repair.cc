@@ -5,6 +5,7 @@
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/repeat_marks.h"
+#include "common/core/replication/origin/origin.h"
 #include "common/core/replication/repair/survey.h"
 
 namespace dunlin::replication {
@@ -69,7 +70,7 @@ void BranchRepair::begin(const Moment& now, const Uplink::Stray& stray) {
     return uplink_.inquire(now);
   }
   postponed_until_.reset();
-  if (!survey_) survey_ = std::make_unique<Survey>(c_, origin_);
+  if (!survey_) survey_ = std::make_unique<Survey>(c_, origin_.tracks(), origin_.streams());
   survey_->begin(*stray.report);
   duplicated_.clear();
   diverged_.clear();
@@ -216,7 +217,7 @@ void BranchRepair::compare_lineages(const Moment& now) {
   const std::optional<Seq> same = survey_->last_shared(log, job_->first ? job_->first->seq : last);
   Interval shared{same.value_or(0), same.value_or(last)};
   // A virtual machine that was copied with its memory continues one run on both branches.
-  if (shared.first > last || origin_.wrote(log, shared.first)) shared.first = 0;
+  if (shared.first > last || origin_.tracks().wrote(log, shared.first)) shared.first = 0;
   if (job_->met) shared.first = std::max(shared.first, job_->at);
   // Without a lineage, we take a gap for a real loss.
   shared.last = std::clamp(shared.last, shared.first, same ? last : job_->at);
@@ -224,7 +225,7 @@ void BranchRepair::compare_lineages(const Moment& now) {
   job_->at = std::clamp(acked, shared.first, shared.last);
   job_->first.reset();
   if (job_->at < shared.last &&
-      (!origin_.wrote(log, job_->at + 1) || uplink_.public_beyond(log, job_->at)))
+      (!origin_.tracks().wrote(log, job_->at + 1) || uplink_.public_beyond(log, job_->at)))
     job_->uncompared = job_->their_clock;
   if (job_->at > acked && c_.table.log(log).state.held().contains(job_->at))
     job_->own = {};  // on_own() checks the entry's clock
@@ -268,7 +269,8 @@ Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSeg
       // Entries that continue the gateway's copy can stay, if their part of track 0 does.
       if (control_ && job_->at == job_->said.head && each.needs <= control_->at) break;
     }
-    if (moving > 0) return origin_.move(now, std::span(segments).first(moving), *job_->plan);
+    if (moving > 0)
+      return origin_.mover().move(now, std::span(segments).first(moving), *job_->plan);
     finish(now);
     return {};
   }
@@ -355,8 +357,8 @@ void BranchRepair::skip_absent(const Moment& now) {
   const LogState::Run* run = state.last_run_before(from);
   if (job_->found) {
     const bool beyond = run != nullptr && run->last >= job_->at;
-    return origin_.move_losses(now, job_->said.log, beyond ? run->last : job_->at,
-                               beyond ? run->after : job_->shared, *job_->plan);
+    return origin_.mover().move_losses(now, job_->said.log, beyond ? run->last : job_->at,
+                                       beyond ? run->after : job_->shared, *job_->plan);
   }
   if (run == nullptr && job_->gap_end == 0) return found(now, 0, chain_start(job_->said.log));
   job_->at = run == nullptr ? 0 : run->last;
@@ -385,8 +387,8 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
   };
   const bool may_move = head > last || survey_->has_duplicates(log);
   if (log.epoch == c_.epoch || has_present(diverged_) || has_present(duplicated_) ||
-      (may_move && !origin_.wrote({c_.self(), c_.epoch, kControlTrack}, 1)))
-    origin_.begin_epoch(now);
+      (may_move && !origin_.tracks().wrote({c_.self(), c_.epoch, kControlTrack}, 1)))
+    origin_.writer().begin_epoch(now);
   std::erase(diverged_, log);
   if (job_->first && ours_stays(*job_->first, last)) {
     uplink_.show_winner(log, job_->first->seq);
@@ -428,7 +430,7 @@ void BranchRepair::tick(const Moment& now) {
     survey_.reset();
   }
   if (!job_ || !job_->found || job_->reading) return;
-  if (!origin_.begin_move(job_->said.log)) return;
+  if (!origin_.mover().begin(job_->said.log)) return;
   if (!job_->plan) plan_move();
   // Data goes first, because it needs the definitions and the lineage in track 0.
   if (!job_->data.empty()) {
@@ -494,7 +496,7 @@ void BranchRepair::next(const Moment& now) {
   const NodeId gateway = job_->gateway;
   survey_used_ = now.mono;
   uplink_.settle(job_->said.log);
-  origin_.end_move();
+  origin_.mover().end();
   job_ = std::exchange(control_, std::nullopt);
   if (job_) return tick(now);
   if (!diverged_.empty()) return begin_log(now, gateway, LogId(diverged_.front()));
@@ -520,7 +522,7 @@ void BranchRepair::ignore(Instant until) {
 
 // Sends no entries of the log for now. The repair restarts when the gateway next reports the log.
 void BranchRepair::postpone(const Moment& now) {
-  origin_.end_move();
+  origin_.mover().end();
   job_.reset();
   control_.reset();
   postponed_until_ = now.mono + kPostponedAtMost;
@@ -531,7 +533,7 @@ void BranchRepair::drop() {
   // A reconnect must not let a gateway that lags release a log that we know to have diverged.
   if (!c_.link_up && (job_->proven || job_->surveyed))
     return postpone({survey_used_, 0, ClockSource::none});
-  origin_.end_move();
+  origin_.mover().end();
   job_.reset();
   control_.reset();
   uplink_.settle_all();
@@ -543,7 +545,7 @@ void BranchRepair::give_up(const Moment& now, std::string why) {
   c_.refuse(job.gateway, {Errc::bad_signature, "the gateway claims another branch of " +
                                                    job.said.log.to_string() + ", but " + why});
   control_.reset();
-  origin_.end_move();
+  origin_.mover().end();
   uplink_.settle_all();
   uplink_.surveyed(now);
   if (!uplink_.confirmed()) uplink_.confirm(now);

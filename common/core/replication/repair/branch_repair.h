@@ -7,12 +7,13 @@
 
 #include "common/core/codec/segment_codec.h"
 #include "common/core/replication/context.h"
-#include "common/core/replication/origin/origin.h"
 #include "common/core/replication/send/uplink.h"
 
 namespace dunlin::replication {
 
+class Origin;
 class Survey;
+struct MovePlan;
 
 // Repairs a log of this node that has diverged from a gateway's copy, because the database was
 // restored from a backup or cloned. The steps are ("Repair of a diverged log" in replication.md):

@@ -131,7 +131,8 @@ void Survey::note(Copy& copy, const LogId& log, const Entry& entry) const {
               .intersects({lineage->first, lineage->first + clocks->size() - 1}))
         copy.moved_before[lineage->track].insert_or_assign(lineage->first, op);
     } else if (const auto* define = std::get_if<Define>(&op)) {
-      if (origin_.defines(*define)) copy.streams.insert(define->id);
+      const Define* const present = streams_.find(define->id);
+      if (present != nullptr && present->schema == define->schema) copy.streams.insert(define->id);
     } else if (const auto* anchor = std::get_if<TimeAnchor>(&op)) {
       if (wants_.back().own && !anchor->epoch) copy.anchors[anchor->boot] = *anchor;
       if (copy.anchors.size() > kSurveyAnchorsMax) copy.anchors.erase(copy.anchors.begin());
@@ -176,7 +177,7 @@ std::vector<IdRange> Survey::own_ids(const LogId& log) const {
   const auto control = own_.find(log.control()), data = own_.find(log);
   if (control == own_.end()) return {};
   // The present run may have written more since we read track 0, but no other lineage.
-  const std::optional<Lineage> newest = origin_.run_in(log);
+  const std::optional<Lineage> newest = tracks_.run_in(log);
   const Seq needs = data == own_.end() || newest ? 0 : data->second.needs.value_or(0);
   return ids_in(own_, log, c_.table.log(log).state.head(),
                 std::max(needs, control->second.read.last().value_or(0)), newest);
@@ -247,7 +248,7 @@ bool Survey::has_arrived_twice(const LogId& log) const {
   const LogState& state = c_.table.log(log).state;
   // Another copy of this database may have summarised the same withheld entries, or others under
   // the same numbers. Each run gives its summaries other ids, so we cannot compare them.
-  const Seq inherited = std::min(state.head(), origin_.inherited(log));
+  const Seq inherited = std::min(state.head(), tracks_.inherited(log));
   if (log.track == kWithheldTrack && state.head() > 0 && !report_.diverged.empty() &&
       std::ranges::count(report_.foreign, kSummariesTrack, &LogId::track) > 0) {
     if (c_.summarised(log) < inherited) return true;
@@ -297,7 +298,7 @@ MovePlan Survey::plan(const LogId& log, Seq shared) const {
       planned.doubtful.insert(same_entries(item.missing, ids, planned.ids));
   }
   // A machine that was copied with its memory gives the same ids to other entries.
-  const IntervalSet earlier = entries_from(1, std::min(state.head(), origin_.inherited(log)));
+  const IntervalSet earlier = entries_from(1, std::min(state.head(), tracks_.inherited(log)));
   planned.doubtful.insert(planned.delivered);
   planned.delivered.erase(earlier.complement({1, kSeqMax}));
   if (unknown) planned.doubtful.insert(earlier);

@@ -6,7 +6,8 @@
 #include <vector>
 
 #include "common/core/codec/lineage.h"
-#include "common/core/replication/origin/origin.h"
+#include "common/core/replication/origin/stream_table.h"
+#include "common/core/replication/send/uplink.h"
 
 namespace dunlin::replication {
 
@@ -41,7 +42,8 @@ struct MovePlan {
 // truncated them ("The identity of an entry" in replication.md). The caller brings the segments.
 class Survey {
  public:
-  Survey(Context& context, const Origin& origin) : c_(context), origin_(origin) {}
+  Survey(Context& context, const OwnTracks& tracks, const StreamTable& streams)
+      : c_(context), tracks_(tracks), streams_(streams) {}
 
   // Starts over, but keeps what it has fetched of logs that have not changed.
   void begin(const Uplink::Report& report);
@@ -97,7 +99,8 @@ class Survey {
   std::vector<LostRange> their_losses(const LogId& log) const;
 
   Context& c_;
-  const Origin& origin_;
+  const OwnTracks& tracks_;
+  const StreamTable& streams_;
   Uplink::Report report_;
   Copies own_, theirs_;
   std::vector<Want> wants_;  // the last one is next

@@ -1,9 +1,6 @@
-// The part of Origin that deletes entries to stay within the disk limits.
-#include <algorithm>
-#include <utility>
+#include "common/core/replication/origin/room.h"
 
-#include "common/core/replication/origin/lost_ranges.h"
-#include "common/core/replication/origin/origin.h"
+#include <algorithm>
 
 namespace dunlin::replication {
 
@@ -13,8 +10,6 @@ constexpr std::uint64_t kRoomWanted = 32 * 1024;  // space to free on a nearly f
 // When free disk space falls below a quarter of min_free_bytes, the node deletes even entries that
 // no gateway has acknowledged.
 constexpr std::uint64_t kReserveShare = 4;
-// The node waits this long before it stores which entries were acknowledged, to reduce flash wear.
-constexpr Duration kAckWriteDelay = std::chrono::seconds(10);
 // When a size limit is exceeded, the node deletes at least 1/32 of that limit at once.
 constexpr std::uint64_t kTrimShare = 32;
 // The overflow policy drop_alternate thins out a log by deleting every other range of entries. Each
@@ -32,17 +27,42 @@ bool is_near(std::uint64_t used, std::uint64_t bound) {
 
 }  // namespace
 
-void Origin::on_acks_changed(const Moment& now) {
-  stuck_.clear();
-  if (!acks_due_) acks_due_ = now.mono + kAckWriteDelay;
+Result<void> Room::check_readings(const OwnTrack& track) const {
+  const bool summaries_refused = c_.budget.memory().withholds && !track.policy().urgent &&
+                                 refuses(tracks_.owner_of(kSummariesTrack));
+  if (refuses(track) || summaries_refused)
+    return {Errc::storage_full, "the log has reached its disk bound and refuses new readings"};
+  if (states_[track.index()].trimming)
+    return {Errc::backpressure, "old readings are being deleted to make room"};
+  return {};
+}
+
+Result<void> Room::check_change(const Change& change) const {
+  const bool full = excess() > 0 && std::ranges::all_of(tracks_.data(), [&](const OwnTrack& track) {
+                      return refuses(track) || is_kept_whole(track.policy().track);
+                    });
+  // An offline agent cannot free what its snapshot replaces, because no gateway has acknowledged
+  // it.
+  const bool frees = change.passes_limit ||
+                     (change.of_snapshot && (!awaits_acks() || !c_.peers.gateways().empty()));
+  // Only a snapshot frees the logs, and it may take two thirds of their size. So that room stays.
+  const std::uint64_t reserve = options_.disk_free_min / 2;
+  const std::uint64_t snapshot = used_.own_tables.value_or(0) / 3 * 2;
+  const bool needs_rest = snapshot > kEntryOpsBytesMax && used_.room(reserve) < snapshot;
+  if (writer_.failed() || ((full || needs_rest) && !frees))
+    return {Errc::storage_full, "the disk has no room for changes of the tables"};
+  if (c_.table_logs.refuses_own() && !frees)
+    return {Errc::storage_full,
+            std::string("changes of tables take half of the size limit, and the rest is for "
+                        "readings; delete a third of the rows, or raise max_bytes") +
+                (awaits_acks() ? ", or wait until a gateway has the changes" : "")};
+  return {};
 }
 
 // Ignores a measurement of disk usage while a deletion is under way. The measurement may still
 // count the deleted entries, and we would then delete twice as much.
-void Origin::on_storage_used(StorageUsed used) {
-  if (std::any_of(leaving_.begin(), leaving_.end(),
-                  [](const auto& log) { return !log.second.empty(); }))
-    return;
+void Room::on_storage_used(StorageUsed used) {
+  if (writer_.deletes()) return;
   used_ = std::move(used);
   stuck_.clear();
   enforce_bounds();
@@ -50,47 +70,47 @@ void Origin::on_storage_used(StorageUsed used) {
 
 // Returns how many bytes of entries to delete so that new entries fit while `left_free` bytes of
 // the disk stay free. Deleting does not shrink the database file, but new entries reuse the space.
-std::uint64_t Origin::room_lacking(std::uint64_t left_free) const {
-  if (disk_full_ && !relief_) return kRoomWanted;
+std::uint64_t Room::room_lacking(std::uint64_t left_free) const {
+  if (writer_.needs_relief()) return kRoomWanted;
   const std::uint64_t room = used_.room(left_free);
   return options_.disk_free_min > 0 && room < kRoomWanted ? 2 * kRoomWanted - room : 0;
 }
 
 // Returns how many bytes to delete so that the database as a whole stays within its disk limits.
-std::uint64_t Origin::excess() const {
+std::uint64_t Room::excess() const {
   return std::max(used_.excess(options_.storage_bytes_max),
                   room_lacking(options_.disk_free_min / kReserveShare));
 }
 
-std::uint64_t Origin::excess_of(const OwnTrack& track) const {
-  return excess_over(held_by(track), track.policy.bytes_max);
+std::uint64_t Room::excess_of(const OwnTrack& track) const {
+  return excess_over(held_by(track), track.policy().bytes_max);
 }
 
-std::uint64_t Origin::held_by(const OwnTrack& track) const {
+std::uint64_t Room::held_by(const OwnTrack& track) const {
   std::uint64_t held = 0;
   for (const auto& [log, bytes] : used_.own) held += &owner_of(log) == &track ? bytes : 0;
   return held;
 }
 
-void Origin::enforce_bounds() {
+void Room::enforce_bounds() {
   // A gateway's retention treats its own readings like all others; see on_retire().
   if (c_.role == Role::gateway) return;
   const std::uint64_t needed = excess();
   std::vector<const OwnTrack*> crowded;
   // Chooses which of this node's tracks (parallel logs) loses entries when the database is too
   // large: the largest, preferring tracks that still accept readings.
-  OwnTrack* giver = nullptr;
+  const OwnTrack* giver = nullptr;
   std::uint64_t most = 0;
-  for (OwnTrack& track : tracks_) {
-    if (is_kept_whole(track.policy.track)) continue;
+  for (const OwnTrack& track : tracks_.data()) {
+    if (is_kept_whole(track.policy().track)) continue;
     const std::uint64_t held = held_by(track);
     const std::uint64_t above = excess_of(track);
-    if (above == 0 && needed == 0) track.refusing = false;
+    if (above == 0 && needed == 0) state_of(track).refusing = false;
     if (above > 0) make_room(track, above, Listing::Kind::any);
-    if (is_near(held, track.policy.bytes_max)) crowded.push_back(&track);
-    if (track.policy.track == kWithheldTrack) continue;
-    const bool better = giver == nullptr || (giver->refusing && !track.refusing) ||
-                        (giver->refusing == track.refusing && held >= most);
+    if (is_near(held, track.policy().bytes_max)) crowded.push_back(&track);
+    if (track.policy().track == kWithheldTrack) continue;
+    const bool better = giver == nullptr || (refuses(*giver) && !refuses(track)) ||
+                        (refuses(*giver) == refuses(track) && held >= most);
     if (better) {
       most = held;
       giver = &track;
@@ -101,12 +121,12 @@ void Origin::enforce_bounds() {
   const std::uint64_t welcome = std::max({needed, room_lacking(options_.disk_free_min),
                                           excess_over(used_.bytes, options_.storage_bytes_max)});
   // Starts deleting a log's acknowledged entries. Returns whether a deletion is under way.
-  const auto gives = [&](OwnTrack& track) {
+  const auto gives = [&](const OwnTrack& track) {
     make_room(track, welcome, Listing::Kind::acked);
-    return track.trimming;
+    return state_of(track).trimming;
   };
-  if (welcome > 0 && !gives(*giver) && std::ranges::none_of(tracks_, gives) && needed > 0)
-    make_room(has_withheld() ? owner_of({{}, {}, kWithheldTrack}) : *giver, needed,
+  if (welcome > 0 && !gives(*giver) && std::ranges::none_of(tracks_.data(), gives) && needed > 0)
+    make_room(has_withheld() ? tracks_.owner_of(kWithheldTrack) : *giver, needed,
               Listing::Kind::any);
   const bool little_free =
       options_.disk_free_min > 0 &&
@@ -121,22 +141,19 @@ void Origin::enforce_bounds() {
 
 // Returns whether there are withheld entries to delete. They go before all unacknowledged others,
 // because their summaries remain.
-bool Origin::has_withheld() {
+bool Room::has_withheld() {
   return std::ranges::any_of(used_.own, [&](const auto& each) {
     const auto& [log, bytes] = each;
     if (log.track != kWithheldTrack || bytes == 0 || stuck_.contains(log) || log == moving_log_)
       return false;
-    IntervalSet held = c_.table.log(log).state.held();
-    held.erase(leaving_[log]);
-    return !held.empty();
+    return !writer_.staying(log).empty();
   });
 }
 
 // Returns the oldest acknowledged entry that is still stored and not queued for deletion.
-std::optional<Seq> Origin::first_acked(const LogId& log) {
+std::optional<Seq> Room::first_acked(const LogId& log) {
   const LogState& state = c_.table.log(log).state;
-  IntervalSet found = state.held();
-  found.erase(leaving_[log]);
+  IntervalSet found = writer_.staying(log);
   IntervalSet others = found;
   others.erase(state.acked());
   found.erase(others);
@@ -146,8 +163,8 @@ std::optional<Seq> Origin::first_acked(const LogId& log) {
 // Starts freeing space: picks a log and asks storage for its oldest segments, which
 // on_oldest_listed() then deletes. Prefers logs with acknowledged entries, then logs that this node
 // no longer writes.
-void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind) {
-  if (track.trimming) return;
+void Room::make_room(const OwnTrack& track, std::uint64_t bytes, Listing::Kind kind) {
+  if (state_of(track).trimming) return;
   std::optional<Listing> best;
   Seq from = 1;
   for (const auto& [log, held] : used_.own) {
@@ -156,7 +173,7 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
     // Do not delete from the current logs while a fork is being repaired, unless the disk is full.
     // The repair appends moved entries newest first, so the front of these logs has recent
     // readings.
-    if (moving_log_ && log.epoch == c_.epoch && !disk_full_) continue;
+    if (moving_log_ && log.epoch == c_.epoch && !writer_.disk_full()) continue;
     const std::optional<Seq> acked = first_acked(log);
     if (!acked && kind == Listing::Kind::acked) continue;
     const bool safer = !best || (acked && best->kind != Listing::Kind::acked);
@@ -172,32 +189,20 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
   }
   if (kind == Listing::Kind::any) {
     if (!best && moving_log_) return;
-    track.refusing = !best && track.policy.track != kWithheldTrack;
+    state_of(track).refusing = !best && track.policy().track != kWithheldTrack;
     if (!best) return;
   }
   if (best) list(track, *best, from);
 }
 
-void Origin::list(OwnTrack& track, const Listing& listing, Seq from) {
-  track.trimming = true;
+void Room::list(const OwnTrack& track, const Listing& listing, Seq from) {
+  state_of(track).trimming = true;
   const Token token = c_.next_token();
   listings_[token] = listing;
   c_.outputs.push_back(ListOldest{token, listing.log, listing.bytes, from});
 }
 
-// Returns the configured track whose size limits apply to `log`. Falls back to the first track if
-// the log's track was removed from the configuration.
-const Origin::OwnTrack& Origin::owner_of(const LogId& log) const {
-  const auto own = std::find_if(tracks_.begin(), tracks_.end(), [&](const OwnTrack& track) {
-    return track.policy.track == log.track;
-  });
-  return own == tracks_.end() ? tracks_.front() : *own;
-}
-Origin::OwnTrack& Origin::owner_of(const LogId& log) {
-  return const_cast<OwnTrack&>(std::as_const(*this).owner_of(log));
-}
-
-void Origin::on_retire(const Moment& now, const std::vector<OldSegment>& segments) {
+void Room::on_retire(const Moment& now, const std::vector<OldSegment>& segments) {
   for (const OldSegment& old : segments) {
     const LogRecord* log = c_.table.find(old.release.log);
     if (log == nullptr) continue;
@@ -206,17 +211,14 @@ void Origin::on_retire(const Moment& now, const std::vector<OldSegment>& segment
     if (c_.role == Role::gateway || replaced || log->state.acked().contains(old.release.interval))
       (void)let_go(old);
   }
-  start_write(now);
+  writer_.write_if_due(now);
 }
 
 // Queues a segment for deletion in the next write. Returns false if the segment is already queued,
 // or if a repair is moving its log.
-bool Origin::let_go(const OldSegment& old) {
+bool Room::let_go(const OldSegment& old) {
   const LogId& log = old.release.log;
-  IntervalSet& leaving = leaving_[log];
-  if (leaving.contains(old.release.interval) || log == moving_log_) return false;
-  leaving.insert(old.release.interval);
-  releases_.push_back(old.release);
+  if (log == moving_log_ || !writer_.release(old.release)) return false;
   used_.bytes -= std::min(used_.bytes, old.bytes);
   used_.spare += old.bytes;
   const auto held = used_.own.find(log);
@@ -227,14 +229,14 @@ bool Origin::let_go(const OldSegment& old) {
 // Thins out a log (overflow policy drop_alternate) by choosing the next range of entries to delete.
 // Successive calls pick every other range in the older half of the log. The ranges are long,
 // because each one lengthens the list of lost entries that peers must store.
-void Origin::thin(OwnTrack& track, const LogId& log, std::uint64_t bytes) {
-  IntervalSet held = c_.table.log(log).state.held();
-  held.erase(leaving_[log]);
+void Room::thin(const OwnTrack& track, const LogId& log, std::uint64_t bytes) {
+  const IntervalSet held = writer_.staying(log);
   if (held.empty()) return void(stuck_.insert(log));
   const std::uint64_t entries = held.count();
   const std::uint64_t stretch = std::max<std::uint64_t>(1, entries / kStretches);
-  track.thinned = (track.thinned + 1) * stretch > entries / 2 ? 1 : track.thinned + 1;
-  std::uint64_t before = std::min(track.thinned * stretch, entries - 1);
+  std::uint64_t& thinned = state_of(track).thinned;
+  thinned = (thinned + 1) * stretch > entries / 2 ? 1 : thinned + 1;
+  std::uint64_t before = std::min(thinned * stretch, entries - 1);
   Seq from = 0;
   for (const Interval& interval : held.intervals()) {
     from = interval.first + before;
@@ -246,14 +248,14 @@ void Origin::thin(OwnTrack& track, const LogId& log, std::uint64_t bytes) {
   list(track, {log, bytes, Listing::Kind::stretch}, from);
 }
 
-bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
+bool Room::on_oldest_listed(const Moment& now, const OldestListed& listed) {
   const auto listing = listings_.find(listed.token);
   if (listing == listings_.end()) return false;
   const auto [log, bytes, kind] = listing->second;
   listings_.erase(listing);
-  OwnTrack& track = owner_of(log);
-  const Overflow overflow = track.policy.overflow;
-  track.trimming = false;
+  const OwnTrack& track = owner_of(log);
+  const Overflow overflow = track.policy().overflow;
+  state_of(track).trimming = false;
   if (!listed.segments.ok()) {
     c_.notice(Notice::Kind::storage_failed, c_.self(), listed.segments.error().message());
     return true;
@@ -289,11 +291,11 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
     if (let_go(old) && !safe) dropped.push_back(old);
   }
   if (freed) {
-    track.refusing = false;
+    state_of(track).refusing = false;
   } else if (needs_summaries_) {
     // The next measurement of the disk tries again.
   } else if (needed && withheld_go_first) {
-    make_room(owner_of({{}, {}, kWithheldTrack}), excess(), Listing::Kind::any);
+    make_room(tracks_.owner_of(kWithheldTrack), excess(), Listing::Kind::any);
   } else if (needed && kind == Listing::Kind::acked) {
     list(track, {log, std::max(excess(), excess_of(track)), Listing::Kind::any}, 1);
   } else if (needed && overflow == Overflow::drop_alternate && kind != Listing::Kind::stretch) {
@@ -303,38 +305,36 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
     enforce_bounds();  // another log may have entries to delete
   }
   if (!dropped.empty()) declare_lost(now, log, dropped);
-  start_write(now);
+  writer_.write_if_due(now);
   return true;
 }
 
-void Origin::declare_lost(const Moment& now, const LogId& log,
-                          const std::vector<OldSegment>& dropped) {
-  std::vector<LostRange>& lost = lost_[log];
+void Room::declare_lost(const Moment& now, const LogId& log,
+                        const std::vector<OldSegment>& dropped) {
   std::uint64_t entries = 0;
   std::uint64_t readings = 0;
   for (const OldSegment& old : dropped) {
     const Interval interval = old.release.interval;
     // A restored log diverges where a run begins. Its repair needs the count up to there.
-    if (entries > 0 && wrote(log, interval.last) && !wrote(log, interval.first - 1) &&
-        log.track != kWithheldTrack && lost.size() <= kLostRangesMax)
-      cut_entry(now, control_, {Lost{log.epoch, log.track, lost}});
+    if (entries > 0 && tracks_.wrote(log, interval.last) &&
+        !tracks_.wrote(log, interval.first - 1) && log.track != kWithheldTrack &&
+        losses_.of(log).size() <= kLostRangesMax)
+      losses_.declare(now, log);
     entries += interval.size();
     readings += old.readings;
     // Storage merges segments, so this one may span entries that we declared lost earlier.
     // add_lost() avoids counting their readings twice.
-    add_lost(lost,
-             {interval.first, interval.last, old.release.before, old.release.after, old.readings});
+    losses_.add(
+        log, {interval.first, interval.last, old.release.before, old.release.after, old.readings});
   }
-  IntervalSet held = c_.table.log(log).state.held();
-  held.erase(leaving_[log]);
-  bound_lost(lost, held, kLostRangesMax);
+  losses_.bound(log, writer_.staying(log));
   const bool reduced = log.track == kWithheldTrack;
-  if (!reduced) c_.stats.lost_entries[to_string(owner_of(log).policy.overflow)] += entries;
+  if (!reduced) c_.stats.lost_entries[to_string(owner_of(log).policy().overflow)] += entries;
   c_.notice(reduced ? Notice::Kind::reduced : Notice::Kind::lost, c_.self(),
             std::to_string(entries) + " entries with " + std::to_string(readings) +
                 " readings were deleted from " + log.to_string());
   // Only its author can declare a loss in a log. Gateways show a gap in that of a former key.
-  if (log.node == c_.self()) cut_entry(now, control_, {Lost{log.epoch, log.track, lost}});
+  if (log.node == c_.self()) losses_.declare(now, log);
 }
 
 }  // namespace dunlin::replication

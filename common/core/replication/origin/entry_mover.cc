@@ -1,10 +1,10 @@
-// The part of Origin that moves entries out of a diverged log.
+#include "common/core/replication/origin/entry_mover.h"
+
 #include <algorithm>
 #include <iterator>
 
 #include "common/base/time/time_span.h"
 #include "common/core/codec/cbor.h"
-#include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/moved_lineage.h"
 #include "common/core/codec/table_ops.h"
@@ -13,8 +13,6 @@
 #include "common/core/log/points.h"
 #include "common/core/log/repeat_marks.h"
 #include "common/core/log/tags.h"
-#include "common/core/replication/origin/lost_ranges.h"
-#include "common/core/replication/origin/origin.h"
 #include "common/core/replication/repair/survey.h"
 
 namespace dunlin::replication {
@@ -99,24 +97,9 @@ Result<SegmentHeader> decode_newest_segments(std::span<const StoredSegment> segm
 
 }  // namespace
 
-std::optional<Lineage> Origin::run_in(const LogId& log) const {
-  const auto run = runs_.find(log);
-  return run == runs_.end() ? std::nullopt : std::optional(run->second);
-}
-
-Seq Origin::inherited(const LogId& log) const {
-  const auto first = first_written_.find(log);
-  return first == first_written_.end() ? kSeqMax : first->second - 1;
-}
-
-bool Origin::defines(const Define& define) const {
-  const auto present = std::ranges::find(defines_, define.id, &Define::id);
-  return present != defines_.end() && present->schema == define.schema;
-}
-
 // Tells the gateways which readings and additions may now count twice. Points replace their copies.
-void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries,
-                          const MovePlan& plan) {
+void EntryMover::mark_repeats(const Moment& now, const std::vector<Entry>& entries,
+                              const MovePlan& plan) {
   std::map<std::string, TimeSpan> repeated;
   for (const Entry& entry : entries) {
     if (entry.hlc >= plan.uncompared && !plan.doubtful.contains(entry.seq)) continue;
@@ -124,8 +107,8 @@ void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries,
       if (change_in(op)) repeated[kCountersInDoubt].extend(TimeSpan{now.utc, now.utc});
       const auto* const samples = std::get_if<Samples>(&op);
       if (samples == nullptr) continue;
-      const auto define = std::ranges::find(defines_, samples->stream, &Define::id);
-      if (define == defines_.end() || define->schema.name.starts_with('@')) continue;
+      const Define* const define = streams_.find(samples->stream);
+      if (define == nullptr || define->schema.name.starts_with('@')) continue;
       for (std::size_t row = 0; row < samples->rows.size(); ++row) {
         if (!tag_value(tags_of(define->schema.fields, samples->rows, row), kDatabaseTag).empty())
           continue;
@@ -137,22 +120,21 @@ void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries,
   }
   if (repeated.empty()) return;
   const StreamSchema schema = repeat_marks_schema();
-  OwnTrack& track = track_for(schema.name);
-  if (const auto defined = buffer(now, {schema, Rows(schema.fields.size())}, track, {});
+  OwnTrack& track = buffer_.home_of(schema.name);
+  if (const auto defined = buffer_.add(now, {schema, Rows(schema.fields.size())}, track, {});
       !defined.ok())
     return c_.notice(Notice::Kind::fork, c_.self(), defined.error().message());
   for (const auto& [stream, times] : repeated) {
-    Samples mark{
-        streams_.at({schema.name, ""}).latest.id, {}, times.first, Rows(schema.fields.size())};
+    Samples mark{streams_.own_latest(schema.name)->id, {}, times.first, Rows(schema.fields.size())};
     mark.rows.begin_row(times.first);
     mark.rows.add_text(stream);
     mark.rows.add_integer(times.last);
-    cut_entry(now, track, {std::move(mark)});
+    tracks_.cut(now, track, {std::move(mark)});
   }
 }
 
-Result<void> Origin::move(const Moment& now, std::span<const StoredSegment> segments,
-                          const MovePlan& plan) {
+Result<void> EntryMover::move(const Moment& now, std::span<const StoredSegment> segments,
+                              const MovePlan& plan) {
   std::vector<Entry> entries;
   DUNLIN_ASSIGN(const SegmentHeader header, decode_newest_segments(segments, entries));
   Chain kept;
@@ -170,15 +152,18 @@ Result<void> Origin::move(const Moment& now, std::span<const StoredSegment> segm
   // The id of a stream whose definition damage has destroyed may mean another stream by now.
   LostRange undefined{0, 0, {}, header.before, 0};
   for (Entry& entry : entries) {
-    if (!plan.streams || wrote(header.log, entry.seq)) break;
+    if (!plan.streams || tracks_.wrote(header.log, entry.seq)) break;
     if (undefined.readings == 0) undefined.first = undefined.last = entry.seq;
     undefined.readings += keep_streams(entry, *plan.streams);
   }
-  OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
-  if (undefined.readings > 0 && !track.cut.empty()) return {};
+  OwnTrack& track =
+      header.log.track == kControlTrack ? tracks_.control() : tracks_.owner_of(header.log.track);
+  if (undefined.readings > 0 && !track.cut().empty()) return {};
+  std::vector<SegmentRecord> stored_again;
   if (!kept.empty()) {
-    DUNLIN_ASSIGN(kept_, build_segments(header.log, header.before,
-                                        std::min(header.needs, plan.needs_max), kept, c_.signer));
+    DUNLIN_ASSIGN(stored_again,
+                  build_segments(header.log, header.before, std::min(header.needs, plan.needs_max),
+                                 kept, c_.signer));
   }
   // From here on nothing fails.
   if (undefined.readings > 0) {
@@ -189,20 +174,27 @@ Result<void> Origin::move(const Moment& now, std::span<const StoredSegment> segm
     end_losses(now, track);
   }
   if (header.log.track != kManagementTrack) mark_repeats(now, entries, plan);
+  cut_moved(now, header.log, track, std::move(entries), plan);
+  roll_back(now, {header.log, header.first - 1, header.before}, std::move(stored_again));
+  return {};
+}
+
+void EntryMover::cut_moved(const Moment& now, const LogId& from, OwnTrack& track,
+                           std::vector<Entry> entries, const MovePlan& plan) {
   std::set<LogId> with_losses;
   std::set<std::uint64_t> boots;
-  const bool keeps_clocks = c_.role == Role::agent && !is_kept_whole(header.log.track);
+  const bool keeps_clocks = c_.role == Role::agent && !is_kept_whole(from.track);
   Seq described = 0;  // the last entry whose clock is in a Lineage
   for (std::size_t i = 0; i < entries.size(); ++i) {
     Entry& entry = entries[i];
     // Withheld readings would get summaries a second time, so only their summaries stay.
-    if (header.log.track == kWithheldTrack && entry.seq <= c_.summarised(header.log)) {
+    if (from.track == kWithheldTrack && entry.seq <= c_.summarised(from)) {
       c_.notice(Notice::Kind::reduced, c_.self(),
-                "the repair of " + header.log.to_string() + " keeps only summaries");
+                "the repair of " + from.to_string() + " keeps only summaries");
       continue;
     }
     for (Op& op : entry.ops) {
-      wrap_change(op, header.log.epoch, entry.seq, plan);
+      wrap_change(op, from.epoch, entry.seq, plan);
       if (const auto* samples = std::get_if<Samples>(&op); samples && samples->boot)
         boots.insert(*samples->boot);
       if (const auto* lost = std::get_if<Lost>(&op))
@@ -217,52 +209,47 @@ Result<void> Origin::move(const Moment& now, std::span<const StoredSegment> segm
       if (entry.seq > described) {
         const std::vector<Hlc> clocks = first_clocks(std::span(entries).subspan(i), plan);
         described = entry.seq + clocks.size() - 1;
-        const EntryId fresh{xxh64(track.hash, c_.nonce.value), track.next_seq};
-        track.next_moved =
-            header.log.track == kWithheldTrack ? fresh : plan.id_of(entry.seq).value_or(fresh);
-        track.lineage_at = control_.next_seq;
-        runs_[track.log] = {track.log.track, track.next_seq, *track.next_moved};
-        cut_entry(now, control_, {moved_lineage_op(runs_[track.log], clocks)});
+        const EntryId fresh = tracks_.fresh_id(track);
+        const EntryId id =
+            from.track == kWithheldTrack ? fresh : plan.id_of(entry.seq).value_or(fresh);
+        tracks_.describe_moved(now, track, id, clocks);
       }
-      cut_again(now, track, std::move(entry.ops), track.next_moved);
+      tracks_.cut_described(now, track, std::move(entry.ops));
       continue;
     }
-    cut_again(now, track, std::move(entry.ops), plan.id_of(entry.seq));
+    tracks_.cut_again(now, track, std::move(entry.ops), plan.id_of(entry.seq));
   }
   for (const std::uint64_t boot : boots) {
-    if (plan.anchors.contains(boot)) cut_entry(now, control_, {plan.anchors.at(boot)});
+    if (plan.anchors.contains(boot)) tracks_.cut_control(now, plan.anchors.at(boot));
   }
-  for (const LogId& log : with_losses) repeat_losses(now, log);
-  roll_back(now, header.log, header.first - 1, header.before);
-  return {};
+  for (const LogId& log : with_losses) losses_.repeat(now, log);
 }
 
-bool Origin::begin_move(const LogId& log) {
-  if (move_pending_ || log.epoch == c_.epoch || !leaving_[log].empty() ||
-      !owner_of(log).cut.empty())
+bool EntryMover::begin(const LogId& log) {
+  if (writer_.rearranges() || log.epoch == c_.epoch || writer_.deletes(log) ||
+      !tracks_.owner_of(log.track).cut().empty())
     return false;
-  moving_log_ = log;
+  room_.protect(log);
   return true;
 }
 
-void Origin::roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash) {
-  move_pending_ = true;
-  rollbacks_.push_back({log, last, hash});
-  std::erase_if(lost_[log], [&](const LostRange& range) { return range.last > last; });
-  start_write(now);
+void EntryMover::roll_back(const Moment& now, const Rollback& rollback,
+                           std::vector<SegmentRecord> kept) {
+  losses_.truncate(rollback.log, rollback.last);
+  writer_.roll_back(now, rollback, std::move(kept));
 }
 
 // ---- losses ----
 
-void Origin::move_losses(const Moment& now, const LogId& log, Seq last, const Hash& hash,
-                         const MovePlan& plan) {
-  OwnTrack& track = owner_of(log);
+void EntryMover::move_losses(const Moment& now, const LogId& log, Seq last, const Hash& hash,
+                             const MovePlan& plan) {
+  OwnTrack& track = tracks_.owner_of(log.track);
   const Seq head = c_.table.log(log).state.head();
-  for (LostRange range : lost_[log]) {
+  for (LostRange range : losses_.of(log)) {
     if (range.last <= last || range.last > head || log.track == kWithheldTrack ||
         plan.accounted.contains({range.first, range.last}))
       continue;
-    if (!track.cut.empty()) return;
+    if (!track.cut().empty()) return;
     std::uint64_t known = 0;  // the gateway has so many of the readings, or counts them as lost
     for (const auto& [end, readings] : plan.counted) {
       if (range.first <= end && end <= range.last) known += readings;
@@ -276,39 +263,30 @@ void Origin::move_losses(const Moment& now, const LogId& log, Seq last, const Ha
     skip_lost(now, track, range, plan);
   }
   end_losses(now, track);
-  roll_back(now, log, last, hash);
+  roll_back(now, {log, last, hash}, {});
 }
 
 // Leaves a gap in a current log for lost entries of a diverged one. No entry may wait for a write.
-void Origin::skip_lost(const Moment& now, OwnTrack& track, const LostRange& range,
-                       const MovePlan& plan) {
-  add_lost(lost_[track.log], {track.next_seq, track.next_seq + (range.last - range.first),
-                              track.hash, range.after, range.readings});
-  track.after_loss = track.hash = range.after;
+void EntryMover::skip_lost(const Moment& now, OwnTrack& track, const LostRange& range,
+                           const MovePlan& plan) {
+  losses_.add(track.log(), {track.next_seq(), track.next_seq() + (range.last - range.first),
+                            track.hash(), range.after, range.readings});
+  OwnTracks::skip_lost(track, range.after);
   if (plan.ids.empty())
-    advance(now, track, range.last - range.first + 1,
-            EntryId{xxh64(track.hash, c_.nonce.value), track.next_seq});
+    tracks_.advance(now, track, range.last - range.first + 1, tracks_.fresh_id(track));
   for (const IdRange& each : plan.ids) {
     const Interval part{std::max(range.first, each.entries.first),
                         std::min(range.last, each.entries.last)};
-    if (part.first <= part.last) advance(now, track, part.size(), plan.id_of(part.first));
+    if (part.first <= part.last) tracks_.advance(now, track, part.size(), plan.id_of(part.first));
   }
 }
 
 // Declares the gap. An empty entry follows it, because only a segment proves the head of a log.
-void Origin::end_losses(const Moment& now, OwnTrack& track) {
-  if (!track.after_loss || !track.cut.empty()) return;
-  bound_lost(lost_[track.log], c_.table.log(track.log).state.held(), kLostRangesMax);
-  cut_entry(now, control_, {Lost{track.log.epoch, track.log.track, lost_[track.log]}});
-  cut_entry(now, track, {});
-}
-
-// Declares the losses of a former log again, except those that have moved.
-void Origin::repeat_losses(const Moment& now, const LogId& log) {
-  std::vector<LostRange>& lost = lost_[log];
-  const Seq head = c_.table.log(log).state.head();
-  std::erase_if(lost, [&](const LostRange& range) { return range.last > head; });
-  if (!lost.empty()) cut_entry(now, control_, {Lost{log.epoch, log.track, lost}});
+void EntryMover::end_losses(const Moment& now, OwnTrack& track) {
+  if (!track.ends_with_gap()) return;
+  losses_.bound(track.log(), c_.table.log(track.log()).state.held());
+  losses_.declare(now, track.log());
+  tracks_.cut(now, track, {});
 }
 
 }  // namespace dunlin::replication
