@@ -16,12 +16,11 @@ class ReadingSink final : public inputs::InputSink {
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
     DUNLIN_CHECK(!rows.empty());
     const auto mapping = replication::map_stream(schema, rows, {}, 1);
-    DUNLIN_CHECK(mapping.ok() && replication::holds(*mapping, rows));
-    DUNLIN_CHECK(replication::row_sizes(*mapping, rows).ok());
+    DUNLIN_CHECK(mapping.ok());
+    const replication::RowCheck checked = replication::check_rows(*mapping, rows);
+    DUNLIN_CHECK(checked.fits && !checked.error);
     Samples samples{1, {}, 0, Rows(schema.fields.size())};
-    for (std::size_t row = 0; row < rows.size(); ++row) {
-      replication::add_row(*mapping, rows, row, samples);
-    }
+    replication::add_rows(*mapping, rows, 0, rows.size(), samples);
     check({1, {}, {mapping->latest}});
     check({2, {}, {std::move(samples)}});
     return {};

@@ -92,6 +92,13 @@ Result<void> Replica::step(const Moment& now, Input input) {
   return result;
 }
 
+Result<void> Replica::step(const Moment& now, const Append& append) {
+  context_.budget.advance(now.mono, plausible_utc(now));
+  const Result<void> result = origin_->append(now, append);
+  after_step(now);
+  return result;
+}
+
 Result<void> Replica::on_input(const Moment& now, const Input& input) {
   if (const auto* append = std::get_if<Append>(&input)) return origin_->append(now, *append);
   if (const auto* change = std::get_if<Change>(&input)) return origin_->change(now, *change);

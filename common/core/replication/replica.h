@@ -95,6 +95,8 @@ class Replica {
   // Processes one input. An error concerns only that input, and the replica remains usable. A
   // refused Append stores nothing. A peer's invalid message is not an error, but gives a Notice.
   Result<void> step(const Moment& now, Input input);
+  // Does the same without copying the append, which the caller may then retry or journal.
+  Result<void> step(const Moment& now, const Append& append);
   std::optional<Output> poll();
   std::optional<Instant> next_deadline() const { return context_.timers.next(); }
 

@@ -63,8 +63,8 @@ Result<void> Origin::append(const Moment& now, const Append& append) {
 Result<void> Origin::take(const Moment& now, const Append& append) {
   OwnTrack& track = buffer_.home_of(append.schema.name);
   DUNLIN_TRY(room_.check_readings(track));
-  if (buffer_.unwritten_bytes() >
-      options_.unwritten_bytes_max * (has_tags(append.schema) ? kBulkUnwrittenFactor : 1)) {
+  const std::size_t unwritten = buffer_.unwritten_bytes(), most = options_.unwritten_bytes_max;
+  if (unwritten > most && (unwritten > most * kBulkUnwrittenFactor || !has_tags(append.schema))) {
     if (writer_.failed()) return {Errc::storage_full, "readings cannot be written to the disk"};
     // Force a flush: several logs together can fill the buffer while none reaches its own limit.
     flush(now);

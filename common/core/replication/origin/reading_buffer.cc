@@ -34,12 +34,14 @@ Result<void> ReadingBuffer::add(const Moment& now, const Append& append, OwnTrac
   epochs_.expect_readings();
   last_ticket_ = std::max(last_ticket_, append.ticket);
   if (mapped.mapping != nullptr)
-    add_run(now, append, {*mapped.mapping, append.rows, mapped.sizes, 0, append.rows.size(), 0},
+    add_run(now, append,
+            {*mapped.mapping, append.rows, mapped.sizes, mapped.stream, 0, append.rows.size(), 0},
             home, boot);
   for (std::size_t i = 0; i < mapped.sparse.places.size(); ++i) {
     const auto [index, row] = mapped.sparse.places[i];
     const SparseStream::Batch& batch = mapped.sparse.batches[index];
-    add_run(now, append, {batch.mapping, batch.rows, batch.sizes, row, row + 1, i}, home, boot);
+    add_run(now, append, {batch.mapping, batch.rows, batch.sizes, mapped.stream, row, row + 1, i},
+            home, boot);
   }
   return {};
 }
@@ -51,13 +53,21 @@ bool ReadingBuffer::withholds(const Append& append, const OwnTrack& home, const 
          streams_.with_summaries(define.id) != nullptr;
 }
 
-Samples& ReadingBuffer::samples_for(Pending& pending, const Define& define,
+Samples& ReadingBuffer::samples_for(Pending& pending, const RowRun& run,
                                     std::optional<std::uint64_t> boot) {
+  const Define& define = run.mapping.latest;
+  if (pending.newest.size() <= run.stream) pending.newest.resize(run.stream + 1);
+  std::uint32_t& newest = pending.newest[run.stream];
   // A reading must not overtake one with another definition, because rules and points go by order.
-  const bool joins = std::exchange(pending.ids[define.schema.name], define.id) == define.id;
-  for (auto it = pending.samples.rbegin(); joins && it != pending.samples.rend(); ++it) {
-    if (it->stream == define.id && it->boot == boot) return *it;
+  if (newest < pending.streams.size() && pending.streams[newest] == run.stream &&
+      pending.samples[newest].stream == define.id) {
+    for (std::size_t i = newest + std::size_t{1}; i-- > 0;) {
+      Samples& samples = pending.samples[i];
+      if (samples.stream == define.id && samples.boot == boot) return samples;
+    }
   }
+  newest = static_cast<std::uint32_t>(pending.samples.size());
+  pending.streams.push_back(run.stream);
   pending.samples.push_back({define.id, boot, 0, Rows(define.schema.fields.size())});
   pending.bytes += kSamplesOverhead;
   return pending.samples.back();
@@ -79,35 +89,30 @@ void ReadingBuffer::add_run(const Moment& now, const Append& append, const RowRu
   // The mark of an import counts as a reading. Its bytes fit into the reserve of an entry.
   const std::size_t readings_max = std::min<std::size_t>(
       policy.flush_readings, append.import != 0 ? kEntryReadingsMax - 1 : SIZE_MAX);
-  Samples* samples = nullptr;
-  std::size_t numbered = run.begin;
-  const auto number_rows_before = [&](std::size_t end) {
-    const Seq offset = append.first_row + run.origin - run.begin;
-    if (append.first_row != 0 && numbered < end)
-      pending.appended.rows.insert({offset + numbered, offset + end - 1});
-    numbered = end;
+  const auto is_full = [&] {
+    return pending.readings >= readings_max || pending.bytes >= policy.flush_bytes;
   };
-  for (std::size_t row = run.begin; row < run.end; ++row) {
-    const std::size_t bytes = run.sizes[row];
-    if (pending.bytes + bytes + kSamplesOverhead > kEntryOpsBytesMax) {
-      number_rows_before(row);
-      cut(now, track);
-      samples = nullptr;
-    }
-    if (samples == nullptr) samples = &samples_for(pending, mapping.latest, boot);
+  const auto has_room_for = [&](std::size_t row) {
+    return pending.bytes + run.sizes[row] + kSamplesOverhead <= kEntryOpsBytesMax;
+  };
+  // Each round adds the rows that go into one entry.
+  for (std::size_t end = run.begin; end < run.end;) {
+    const std::size_t begin = end;
+    if (!has_room_for(begin)) cut(now, track);
+    Samples& samples = samples_for(pending, run, boot);
+    do {
+      pending.readings += 1;
+      pending.bytes += run.sizes[end++];
+    } while (end < run.end && !is_full() && has_room_for(end));
+    add_rows(mapping, run.rows, begin, end, samples);
+    const std::size_t first = run.origin + begin - run.begin, last = first + (end - begin - 1);
     if (pending.appended.first_ticket == 0) pending.appended.first_ticket = append.ticket;
-    add_row(mapping, run.rows, row, *samples);
+    if (append.first_row != 0)
+      pending.appended.rows.insert({append.first_row + first, append.first_row + last});
     if (!append.rows.source().empty())
-      pending.reached[append.rows.source()] = append.rows.reached(run.origin + row - run.begin);
-    pending.readings += 1;
-    pending.bytes += bytes;
-    if (pending.readings >= readings_max || pending.bytes >= policy.flush_bytes) {
-      number_rows_before(row + 1);
-      cut(now, track);
-      samples = nullptr;
-    }
+      pending.reached[append.rows.source()] = append.rows.reached(last);
+    if (is_full()) cut(now, track);
   }
-  number_rows_before(run.end);
   const Instant due = (append.since == Instant{} ? now.mono : append.since) + policy.flush_interval;
   if (pending.readings > 0) pending.appended.add({.due = due});
 }
@@ -121,7 +126,7 @@ void ReadingBuffer::cut(const Moment& now, OwnTrack& track) {
   ops.reserve(pending.samples.size());
   for (Samples& samples : pending.samples) ops.emplace_back(std::move(samples));
   pending.samples.clear();
-  pending.ids.clear();
+  pending.streams.clear();
   pending.readings = pending.bytes = 0;
   tracks_.cut_readings(now, track, std::move(ops), std::exchange(pending.appended, {}),
                        std::exchange(pending.reached, {}));

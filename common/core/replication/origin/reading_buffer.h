@@ -1,6 +1,5 @@
 #pragma once
 
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -47,7 +46,9 @@ class ReadingBuffer {
   // The readings of a track that are in no entry yet.
   struct Pending {
     std::vector<Samples> samples;
-    std::map<std::string, std::uint64_t> ids;  // the last definition of each stream
+    std::vector<std::size_t> streams;  // the number of each one's stream (StreamTable::Mapped)
+    // The index of each stream's last Samples, by that number. It counts only if `streams` agrees.
+    std::vector<std::uint32_t> newest;
     std::size_t readings = 0;
     std::size_t bytes = 0;  // upper bound of their encoded size
     Appended appended;
@@ -59,13 +60,14 @@ class ReadingBuffer {
   struct RowRun {
     const StreamMapping& mapping;
     const Rows& rows;
-    const std::vector<std::size_t>& sizes;
+    const std::vector<std::uint32_t>& sizes;
+    std::size_t stream;  // as in StreamTable::Mapped
     std::size_t begin, end, origin;
   };
   void add_run(const Moment& now, const Append& append, const RowRun& run, OwnTrack& home,
                std::optional<std::uint64_t> boot);
   bool withholds(const Append& append, const OwnTrack& home, const Define& define);
-  static Samples& samples_for(Pending& pending, const Define& define,
+  static Samples& samples_for(Pending& pending, const RowRun& run,
                               std::optional<std::uint64_t> boot);
   Samples import_mark(const Pending& pending, Track track) const;
 

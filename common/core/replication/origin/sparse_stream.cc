@@ -190,7 +190,9 @@ Result<SparseStream::Batch> SparseStream::batch_of(const Layout& layout,
     latest.id = next_id;
   }
   DUNLIN_ASSIGN(batch.mapping, map_stream(used, batch.rows, latest, next_id));
-  DUNLIN_ASSIGN(batch.sizes, row_sizes(batch.mapping, batch.rows));
+  RowCheck check = check_rows(batch.mapping, batch.rows);
+  if (check.error) return *std::move(check.error);
+  batch.sizes = std::move(check.sizes);
   return batch;
 }
 

@@ -27,14 +27,14 @@ class SparseStream {
   struct Batch {
     StreamMapping mapping = {};
     Rows rows = {};
-    std::vector<std::size_t> sizes = {};  // of row_sizes()
+    std::vector<std::uint32_t> sizes = {};  // as in RowCheck
   };
   struct Mapped {
     std::vector<Batch> batches;                               // new ids ascend
     std::vector<std::pair<std::size_t, std::size_t>> places;  // batch and row of each incoming row
   };
   // `afford` may refuse the definition_cost() of the new versions. The other errors are those of
-  // map_stream() and row_sizes(), and `too_large` beyond kWriterFieldsMax. An error changes
+  // map_stream() and check_rows(), and `too_large` beyond kWriterFieldsMax. An error changes
   // nothing.
   Result<Mapped> map(const StreamSchema& incoming, const Rows& rows, std::uint64_t last_id,
                      const std::function<Result<void>(std::size_t)>& afford);

@@ -2,8 +2,12 @@
 
 #include <algorithm>
 #include <array>
+#include <bitset>
+#include <cstring>
 #include <set>
+#include <span>
 
+#include "common/base/row_parts.h"
 #include "common/base/text/text.h"
 #include "common/base/text/utf8.h"
 #include "common/core/codec/cbor.h"
@@ -20,28 +24,13 @@ namespace {
 // The maximum number of bytes for a row's array header and timestamp.
 constexpr std::size_t kRowOverhead = 12;
 
-std::size_t cell_bytes(const Cell& cell) {
-  switch (cell.kind) {
-    case Cell::Kind::text:
-      return cell.text_size + std::size_t{5};
-    case Cell::Kind::integer:
-      return cbor_size(cell.integer);
-    case Cell::Kind::real:
-      return 9;
-    case Cell::Kind::boolean:
-    case Cell::Kind::missing:
-      break;
-  }
-  return 1;
-}
-
 // The maximum number of bytes that a decimal number takes in an entry after it is scaled to its
 // field's number of decimal places. A number that overflows an int64 is stored as text.
 constexpr std::size_t kScaledBytesMax = 24;
 
 // Ranks field types. A field's type changes only to a higher rank when a value does not fit. Text
 // ranks lowest, because a field of any type may hold text.
-int rank(FieldType type) {
+constexpr int rank(FieldType type) {
   switch (type) {
     case FieldType::text:
     case FieldType::tag:
@@ -83,6 +72,7 @@ void widen(Field& field, const Cell& cell, int decimals) {
 // Returns mantissa / 10^decimals as text.
 std::string decimal_text(std::int64_t mantissa, int decimals) {
   std::string digits = std::to_string(mantissa);
+  if (decimals < 0) return digits + "e" + std::to_string(-decimals);
   const std::size_t sign = mantissa < 0 ? 1 : 0;
   const auto places = static_cast<std::size_t>(decimals);
   if (digits.size() - sign <= places) digits.insert(sign, places + 1 + sign - digits.size(), '0');
@@ -90,22 +80,87 @@ std::string decimal_text(std::int64_t mantissa, int decimals) {
   return digits;
 }
 
-// Appends a decimal number to `out`, with its mantissa scaled by 10^shift. If that overflows an
-// int64, appends the number as text, with `decimals` digits after the point.
-void add_scaled(Rows& out, std::int64_t mantissa, int shift, int decimals) {
-  std::int64_t scaled = mantissa;
-  bool fits = true;
-  for (int i = 0; i < shift && fits; ++i) {
-    fits = !__builtin_mul_overflow(scaled, std::int64_t{10}, &scaled);
-  }
-  fits ? out.add_integer(scaled) : out.add_text(decimal_text(mantissa, decimals));
+// Makes `cell` a text, which it appends to the `buffer` of the cell's batch.
+void store_text(Cell& cell, std::string& buffer, std::string_view text) {
+  cell.kind = Cell::Kind::text;
+  cell.text_offset = buffer.size();
+  cell.text_size = static_cast<std::uint32_t>(text.size());
+  buffer.append(text);
 }
 
-bool has_own_decimals(const Rows& rows, std::size_t row) {
-  for (std::size_t f = 0; f < rows.fields(); ++f) {
-    if (rows.cell(row, f).decimals != 0) return true;
+// Multiplies a cell's integer by 10^shift. Returns false, and changes nothing, if that overflows.
+bool scale_cell(Cell& cell, int shift) {
+  std::int64_t scaled = cell.integer;
+  for (int i = 0; i < shift; ++i) {
+    if (__builtin_mul_overflow(scaled, std::int64_t{10}, &scaled)) return false;
   }
-  return false;
+  cell.integer = scaled;
+  return true;
+}
+
+bool has_only_ascii(std::string_view text) {
+  std::uint64_t bits = 0, word = 0;
+  for (; text.size() >= sizeof word; text.remove_prefix(sizeof word)) {
+    std::memcpy(&word, text.data(), sizeof word);
+    bits |= word;
+  }
+  for (const char c : text) bits |= static_cast<unsigned char>(c);
+  return (bits & 0x8080'8080'8080'8080) == 0;
+}
+
+// Copies the part of the buffer `from` that has the texts of `cells`, and returns what to add to
+// their offsets, modulo 2^64. Does nothing if that part is larger than the texts are one by one.
+std::optional<std::uint64_t> copy_texts_at_once(std::span<const Cell> cells,
+                                                const std::string& from, std::string& to) {
+  std::uint64_t low = from.size(), high = 0, sum = 0;
+  for (const Cell& cell : cells) {
+    if (cell.kind != Cell::Kind::text) continue;
+    low = std::min(low, cell.text_offset);
+    high = std::max(high, cell.text_offset + cell.text_size);
+    sum += cell.text_size;
+  }
+  if (high < low || high - low > sum) return std::nullopt;
+  const std::uint64_t distance = to.size() - low;
+  to.append(from, static_cast<std::size_t>(low), static_cast<std::size_t>(high - low));
+  return distance;
+}
+
+StreamMapping::Column column_for(const Field& field, const std::vector<Field>& stored,
+                                 std::size_t position) {
+  static_assert(kFieldsMax <= 256);
+  return {static_cast<std::uint8_t>(position), stored[position].type,
+          static_cast<std::int16_t>(stored[position].decimals - field.decimals)};
+}
+
+// Returns whether map_stream() accepts `field` and keeps `stored`, for any values that fit.
+bool adds_nothing(const Field& field, const Field& stored) {
+  if (field.type == FieldType::tag || stored.type == FieldType::tag)
+    return field == stored && !has_metadata(field) && field.unit.empty() && field.decimals == 0;
+  // Only decimals have places. Any other type that claims some is refused or widens.
+  const bool has_places = stored.decimals > 0;
+  if ((has_places && stored.type != FieldType::decimal) ||
+      (field.decimals > 0 && field.type == FieldType::text))
+    return false;
+  return rank(field.type) <= rank(stored.type) && field.decimals <= stored.decimals &&
+         (field.unit.empty() || field.unit == stored.unit) &&
+         (!has_metadata(field) ||
+          ((field.kind == FieldKind::unknown || field.kind == stored.kind) &&
+           (field.label.empty() || field.label == stored.label) &&
+           (field.states.empty() || field.states == stored.states) && check_metadata(field).ok()));
+}
+
+// Records a cell that is no UTF-8, or that its column cannot hold.
+[[gnu::cold]] void note_odd_cell(RowCheck& check, const StreamSchema& schema, std::size_t index,
+                                 const Cell& cell) {
+  const Field& field = schema.fields[index];
+  const bool text = cell.kind == Cell::Kind::text;
+  if (!text && field.type != FieldType::tag) {
+    check.fits = false;
+  } else if (!check.error) {
+    check.error = Error{Errc::invalid_argument,
+                        (text ? "field " : "tag ") + field.name + " of stream " + schema.name +
+                            (text ? " has text that is not UTF-8" : " is not text")};
+  }
 }
 
 Result<void> check_schema(const StreamSchema& incoming) {
@@ -207,7 +262,8 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
                 " cells, but its schema has " + std::to_string(incoming.fields.size())};
   }
   const bool known = latest.id != 0;
-  StreamMapping mapping{.incoming = incoming, .latest = latest, .positions = {}, .shifts = {}};
+  StreamMapping mapping{.incoming = incoming, .latest = latest};
+  std::vector<std::size_t> positions;
   StreamSchema& next = mapping.latest.schema;
   next.name = incoming.name;
   for (std::size_t i = 0; i < incoming.fields.size(); ++i) {
@@ -216,7 +272,7 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
       return {Errc::invalid_argument, "the text field " + field.name + " cannot have decimals"};
     auto same = std::find_if(next.fields.begin(), next.fields.end(),
                              [&](const Field& f) { return f.name == field.name; });
-    mapping.positions.push_back(static_cast<std::size_t>(same - next.fields.begin()));
+    positions.push_back(static_cast<std::size_t>(same - next.fields.begin()));
     if (same == next.fields.end()) same = next.fields.insert(same, field);
     if (field.type == FieldType::tag) {
       *same = {field.name, FieldType::tag, "", 0};
@@ -243,12 +299,8 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
       return {Errc::too_large, "the schema of stream " + incoming.name + " does not fit an entry"};
     }
   }
-  mapping.identity = incoming.fields.size() == next.fields.size();
-  for (std::size_t i = 0; i < incoming.fields.size(); ++i) {
-    const int shift = next.fields[mapping.positions[i]].decimals - incoming.fields[i].decimals;
-    mapping.shifts.push_back(shift);
-    mapping.identity = mapping.identity && mapping.positions[i] == i && shift == 0;
-  }
+  for (std::size_t i = 0; i < positions.size(); ++i)
+    mapping.columns.push_back(column_for(incoming.fields[i], next.fields, positions[i]));
   return mapping;
 }
 
@@ -291,7 +343,6 @@ Result<StreamMapping> map_shared_stream(const StreamSchema& incoming, const Rows
       if (std::ranges::any_of(next.schema.fields, is_twin)) continue;
       add_adopted(next, *field);
       next.schema.fields.back().decimals = std::min(field->decimals, kAdoptedDecimalsMax);
-      mapping.identity = false;
     }
   }
   if (!mapping.defines && next.schema != latest.schema) {
@@ -328,74 +379,104 @@ void reuse_definition(StreamMapping& mapping, const std::vector<Define>& earlier
   mapping.defines = false;
 }
 
-bool holds(const StreamMapping& mapping, const Rows& rows) {
-  const std::vector<Field>& incoming = mapping.incoming.fields;
-  if (rows.fields() != incoming.size()) return false;
-  for (std::size_t f = 0; f < incoming.size(); ++f) {
-    const Field& field = mapping.latest.schema.fields[mapping.positions[f]];
-    if (field.type == FieldType::tag) continue;
-    const int reals = rank(FieldType::float64), numbers = rank(FieldType::int64);
-    const int known = rank(field.type);
-    for (std::size_t row = 0; row < rows.size(); ++row) {
-      const Cell& cell = rows.cell(row, f);
-      const bool fits = cell.kind == Cell::Kind::integer
-                            ? known >= numbers && cell.decimals <= mapping.shifts[f]
-                        : cell.kind == Cell::Kind::real    ? known >= reals
-                        : cell.kind == Cell::Kind::boolean ? known > 0
-                                                           : true;
-      if (!fits) return false;
-    }
+bool remap_fields(StreamMapping& mapping, const StreamSchema& incoming) {
+  const std::vector<Field>& stored = mapping.latest.schema.fields;
+  // Without incoming fields, the definition comes from the disk, and may lack an id.
+  if (mapping.incoming.fields.empty() || !mapping.latest.adopted.empty() || incoming.fields.empty())
+    return false;
+  std::array<StreamMapping::Column, kFieldsMax> columns;
+  std::bitset<kFieldsMax> seen;
+  std::size_t count = 0;
+  auto after = stored.begin();  // most writers keep the order, so the search begins here
+  for (const Field& field : incoming.fields) {
+    auto same = std::ranges::find(after, stored.end(), field.name, &Field::name);
+    if (same == stored.end()) same = std::ranges::find(stored, field.name, &Field::name);
+    const auto position = static_cast<std::size_t>(same - stored.begin());
+    if (same == stored.end() || seen[position] || !adds_nothing(field, *same)) return false;
+    seen[position] = true;
+    columns[count++] = column_for(field, stored, position);
+    after = same + 1;
   }
+  mapping.incoming.fields = incoming.fields;
+  mapping.columns.assign(columns.data(), columns.data() + count);
   return true;
 }
 
-Result<std::vector<std::size_t>> row_sizes(const StreamMapping& mapping, const Rows& rows) {
-  const StreamSchema& schema = mapping.incoming;
+RowCheck check_rows(const StreamMapping& mapping, const Rows& rows) {
+  const std::span<const StreamMapping::Column> columns = mapping.columns;
+  if (rows.fields() != columns.size()) return {.fits = false};
   // Fields that these rows do not have are stored as missing: one byte each.
-  const std::size_t absent = mapping.latest.schema.fields.size() - rows.fields();
-  std::vector<std::size_t> sizes(rows.size(), kRowOverhead + absent);
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    for (std::size_t f = 0; f < rows.fields(); ++f) {
-      const Cell& cell = rows.cell(row, f);
-      if (cell.kind == Cell::Kind::text && !is_utf8(rows.text(cell))) {
-        return {Errc::invalid_argument, "field " + schema.fields[f].name + " of stream " +
-                                            schema.name + " has text that is not UTF-8"};
+  const std::size_t absent = mapping.latest.schema.fields.size() - columns.size();
+  const bool ascii = has_only_ascii(RowParts::text(rows));
+  RowCheck check;
+  check.sizes.resize(rows.size());
+  const Cell* cell = RowParts::cells(rows).data();
+  for (std::uint32_t& size : check.sizes) {
+    std::uint64_t bytes = kRowOverhead + absent;
+    for (std::size_t f = 0; f < columns.size(); ++f, ++cell) {
+      const StreamMapping::Column column = columns[f];
+      bool sound = true;
+      if (cell->kind == Cell::Kind::text) {
+        bytes += cell->text_size + std::uint64_t{5};
+        sound = ascii || is_utf8(rows.text(*cell));
+      } else if (cell->kind == Cell::Kind::integer) {
+        // An exponent of three digits makes the text of an overflowing number longer.
+        bytes += cell->decimals == column.shift
+                     ? cbor_size(cell->integer)
+                     : kScaledBytesMax + (cell->decimals < -99 ? 2U : 0U);
+        sound = rank(column.type) >= rank(FieldType::int64) && cell->decimals <= column.shift;
+      } else if (cell->kind == Cell::Kind::real) {
+        bytes += 9;
+        sound = rank(column.type) >= rank(FieldType::float64);
+      } else {
+        bytes += 1;
+        sound = cell->kind == Cell::Kind::missing || rank(column.type) >= rank(FieldType::boolean);
       }
-      if (schema.fields[f].type == FieldType::tag && cell.kind != Cell::Kind::text &&
-          cell.kind != Cell::Kind::missing) {
-        return {Errc::invalid_argument,
-                "tag " + schema.fields[f].name + " of stream " + schema.name + " is not text"};
-      }
-      const bool scaled = cell.kind == Cell::Kind::integer && mapping.shifts[f] != cell.decimals;
-      sizes[row] += scaled ? kScaledBytesMax : cell_bytes(cell);
+      if (!sound) note_odd_cell(check, mapping.incoming, f, *cell);
     }
-    if (sizes[row] > kEntryOpsBytesMax)
-      return {Errc::too_large, "a reading of stream " + schema.name + " does not fit an entry"};
+    if (bytes > kEntryOpsBytesMax && !check.error) {
+      check.error = Error{Errc::too_large, "a reading of stream " + mapping.incoming.name +
+                                               " does not fit an entry"};
+    }
+    size = static_cast<std::uint32_t>(bytes);
   }
-  return sizes;
+  return check;
 }
 
-void add_row(const StreamMapping& mapping, const Rows& rows, std::size_t row, Samples& samples) {
+void add_rows(const StreamMapping& mapping, const Rows& rows, std::size_t begin, std::size_t end,
+              Samples& samples) {
   Rows& out = samples.rows;
-  if (out.empty()) samples.base = rows.time(row);
-  if (mapping.identity && !has_own_decimals(rows, row)) return out.add_row(rows, row);
-  const std::size_t fields = mapping.latest.schema.fields.size();
-  std::array<std::size_t, kFieldsMax> source;
-  std::fill_n(source.begin(), fields, rows.fields());
-  for (std::size_t i = 0; i < rows.fields(); ++i) source[mapping.positions[i]] = i;
-  out.begin_row(rows.time(row));
-  for (std::size_t f = 0; f < fields; ++f) {
-    const std::size_t from = source[f];
-    if (from == rows.fields()) {
-      out.add_missing();
-      continue;
-    }
-    const Cell& cell = rows.cell(row, from);
-    if (cell.kind == Cell::Kind::integer) {
-      add_scaled(out, cell.integer, mapping.shifts[from] - cell.decimals,
-                 mapping.incoming.fields[from].decimals + cell.decimals);
-    } else {
-      out.add_cell(rows, cell);
+  const std::size_t before = out.size(), count = end - begin, width = out.fields();
+  if (before == 0) samples.base = rows.time(begin);
+  const auto append_range = [&](auto& to, const auto& from) {
+    to.insert(to.end(), from.data() + begin, from.data() + end);
+  };
+  if (RowParts::series(out).size() == before && RowParts::series(rows).size() == rows.size())
+    append_range(RowParts::series(out), RowParts::series(rows));
+  append_range(RowParts::times(out), rows.times());
+
+  const std::span<const StreamMapping::Column> columns = mapping.columns;
+  const std::span<const Cell> cells(&rows.cell(begin, 0), count * columns.size());
+  std::string& text = RowParts::text(out);
+  const std::optional<std::uint64_t> distance =
+      copy_texts_at_once(cells, RowParts::text(rows), text);
+  RowParts::cells(out).resize((before + count) * width);  // absent fields stay missing
+  Cell* row = RowParts::cells(out).data() + before * width;
+  for (const Cell* from = cells.data(); from != cells.data() + cells.size(); row += width) {
+    for (std::size_t f = 0; f < columns.size(); ++f, ++from) {
+      const StreamMapping::Column column = columns[f];
+      Cell& to = row[column.position];
+      to = *from;
+      to.decimals = 0;
+      if (from->kind == Cell::Kind::text && distance) {
+        to.text_offset = from->text_offset + *distance;
+      } else if (from->kind == Cell::Kind::text) {
+        store_text(to, text, rows.text(*from));
+      } else if (from->kind == Cell::Kind::integer && column.shift > from->decimals &&
+                 !scale_cell(to, column.shift - from->decimals)) {
+        const int decimals = mapping.incoming.fields[f].decimals + from->decimals;
+        store_text(to, text, decimal_text(from->integer, decimals));
+      }
     }
   }
 }

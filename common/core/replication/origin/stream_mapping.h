@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "common/core/log/entry.h"
@@ -11,15 +12,17 @@ namespace dunlin::replication {
 // Maps incoming readings to the latest schema version of their stream. Fields match by name. New
 // fields are appended, and types are widened to represent every value exactly.
 struct StreamMapping {
+  // Says how the values of one incoming field are stored.
+  struct Column {
+    std::uint8_t position = 0;  // the field's index in the latest schema
+    FieldType type = {};        // its type there
+    std::int16_t shift = 0;     // the power of ten that scales values to its decimal places there
+    bool operator==(const Column&) const = default;
+  };
   StreamSchema incoming;
   Define latest;
+  std::vector<Column> columns = {};  // one for each incoming field
   bool defines = false;  // the schema has changed, so the log must store its new version first
-  // For each incoming field, holds its index in the stream's latest schema.
-  std::vector<std::size_t> positions;
-  // For each incoming field, the power of ten that scales its values to the decimal places of the
-  // stream's latest schema.
-  std::vector<int> shifts;
-  bool identity = false;        // the incoming rows can be stored without conversion
   bool labels_dropped = false;  // the schema has no room for some labels or states
 };
 
@@ -45,16 +48,23 @@ Result<StreamMapping> map_shared_stream(const StreamSchema& incoming, const Rows
 // Otherwise two sources that disagree whether a name is a tag would fill the log with definitions.
 void reuse_definition(StreamMapping& mapping, const std::vector<Define>& earlier);
 
-// Returns whether the stream's latest schema can represent every value of `rows` without widening a
-// type. The rows must have the schema `mapping.incoming`.
-bool holds(const StreamMapping& mapping, const Rows& rows);
+// Points a mapping to other incoming fields of its stream, without copying the definition. Returns
+// false, and changes nothing, unless map_stream() would accept them and keep the definition. The
+// stream must have no other writer.
+bool remap_fields(StreamMapping& mapping, const StreamSchema& incoming);
 
-// Returns an upper bound of each row's uncompressed size. Fails with `invalid_argument` or
-// `too_large`.
-Result<std::vector<std::size_t>> row_sizes(const StreamMapping& mapping, const Rows& rows);
+struct RowCheck {
+  // The latest schema can represent every value. If not, the rows need a new mapping.
+  bool fits = true;
+  std::optional<Error> error = {};        // `invalid_argument` or `too_large`
+  std::vector<std::uint32_t> sizes = {};  // an upper bound of each row's uncompressed size
+};
+// Checks rows of the schema `mapping.incoming`, in one pass over their cells.
+RowCheck check_rows(const StreamMapping& mapping, const Rows& rows);
 
-// Converts one row to the stream's latest schema and appends it to `samples`. The row must have
-// passed the checks in row_sizes().
-void add_row(const StreamMapping& mapping, const Rows& rows, std::size_t row, Samples& samples);
+// Converts the rows [begin, end) to the stream's latest schema and appends them to `samples`, with
+// the keys of their series. The range must not be empty, and must have passed check_rows().
+void add_rows(const StreamMapping& mapping, const Rows& rows, std::size_t begin, std::size_t end,
+              Samples& samples);
 
 }  // namespace dunlin::replication

@@ -24,7 +24,6 @@ std::size_t quota_taken_by(const Define& define) {
   return std::max(definition_cost(define.schema), define.version == 1 ? kStreamCostMin : 0);
 }
 
-// The mapping of a sparse stream only lists its tags and fields, for the other writers to see.
 void list_sparse_fields(const Define& define, StreamMapping& mapping) {
   std::vector<Field>& all = mapping.latest.schema.fields;
   for (const Field& field : define.schema.fields) {
@@ -43,7 +42,7 @@ Error with_unfit_fields(Error error, const StreamSchema& incoming, const StreamS
     if (old == stored.fields.end()) {
       unfit[i] = '1';
     } else if (mapped != nullptr) {
-      const Field& next = mapped->latest.schema.fields[mapped->positions[i]];
+      const Field& next = mapped->latest.schema.fields[mapped->columns[i].position];
       if (next.type != old->type || next.decimals != old->decimals || next.unit != old->unit)
         unfit[i] = '1';
     }
@@ -57,8 +56,8 @@ Error with_unfit_fields(Error error, const StreamSchema& incoming, const StreamS
 void StreamTable::start(const std::vector<Define>& stored, bool new_epoch) {
   for (const Define& define : stored) {
     const bool unused = define.schema.fields.empty();
-    const auto [known, fresh] = streams_.try_emplace({define.schema.name, define.token});
-    Define& latest = known->second.latest;
+    const auto [known, fresh] = add_stream(define.schema.name).writers.try_emplace(define.token);
+    Define& latest = known->second.mapping.latest;
     if (fresh || define.version > latest.version) latest = define;
     // A gateway begins many epochs, so each defines a stream only with its first reading.
     if (new_epoch || latest.schema.fields.empty()) latest.id = 0;
@@ -66,94 +65,120 @@ void StreamTable::start(const std::vector<Define>& stored, bool new_epoch) {
     if (new_epoch || define.id == 0) continue;
     last_id_ = std::max(last_id_, define.id);
     if (unused) continue;
+    const auto id_at = [this](std::uint32_t index) { return defines_[index].id; };
+    by_id_.insert(std::ranges::upper_bound(by_id_, define.id, {}, id_at),
+                  static_cast<std::uint32_t>(defines_.size()));
     defines_.push_back(define);
     if (!pays_for_former_epochs(define)) charge(define);
   }
-  for (const auto& [name, known] : streams_) {
-    if (known.latest.id == 0 && !known.latest.schema.fields.empty() &&
-        !pays_for_former_epochs(known.latest))
-      charge(known.latest);
+  for (const auto& [name, stream] : streams_) {
+    for (const auto& [token, writer] : stream.writers) {
+      const Define& latest = writer.mapping.latest;
+      if (latest.id == 0 && !latest.schema.fields.empty() && !pays_for_former_epochs(latest))
+        charge(latest);
+    }
   }
   resume_sparse(stored, new_epoch);
 }
 
 void StreamTable::resume_sparse(const std::vector<Define>& stored, bool new_epoch) {
-  std::map<Key, std::vector<const Define*>> by_writer;
+  std::map<std::pair<std::string, std::string>, std::vector<const Define*>> by_writer;
   for (const Define& define : stored)
     by_writer[{define.schema.name, define.token}].push_back(&define);
   for (auto& [key, versions] : by_writer) {
     std::ranges::stable_sort(versions, {}, &Define::version);
     if (versions.size() < 2 || !SparseStream::is_sparse(versions)) continue;
+    Writer& writer = add_stream(key.first).writers[key.second];
+    writer.sparse = std::make_unique<SparseStream>();
     for (const Define* const version : versions) {
       Define define = *version;
       if (new_epoch) define.id = 0;
-      sparse_[key].add(define);
-      list_sparse_fields(define, streams_[key]);
+      writer.sparse->add(define);
+      list_sparse_fields(define, writer.mapping);
     }
   }
 }
 
+StreamTable::Stream& StreamTable::add_stream(const std::string& name) {
+  const auto [stream, fresh] = streams_.try_emplace(name);
+  if (fresh) stream->second.number = streams_.size() - 1;
+  return stream->second;
+}
+
+const Define* StreamTable::latest_of(const std::string& name, const std::string& token) const {
+  const auto stream = streams_.find(name);
+  if (stream == streams_.end()) return nullptr;
+  const auto writer = stream->second.writers.find(token);
+  return writer == stream->second.writers.end() ? nullptr : &writer->second.mapping.latest;
+}
+
 Result<StreamTable::Mapped> StreamTable::map(const Moment& now, const Append& append) {
-  const Rows& rows = append.rows;
-  const std::pair key(append.schema.name, append.token);
-  if (const auto sparse = sparse_.find(key); sparse != sparse_.end())
-    return map_sparse(now, append, sparse->second);
-  auto known = streams_.find(key);
-  const bool inherited = known != streams_.end() && known->second.latest.id == 0;
-  const auto for_other_writers = [&](const auto& visit) {
-    for (auto at = streams_.lower_bound({key.first, ""});
-         at != streams_.end() && at->first.first == key.first; ++at) {
-      if (at != known) visit(at->second);
+  const auto stream = streams_.find(append.schema.name);
+  if (stream == streams_.end()) return map_anew(now, append);
+  std::map<std::string, Writer>& writers = stream->second.writers;
+  const auto writer = writers.find(append.token);
+  if (writer == writers.end()) return map_anew(now, append);
+  if (writer->second.sparse) return map_sparse(now, append, *writer->second.sparse);
+  StreamMapping& mapping = writer->second.mapping;
+  if (mapping.incoming != append.schema &&
+      (writers.size() > 1 || !remap_fields(mapping, append.schema)))
+    return map_anew(now, append);
+  RowCheck check = check_rows(mapping, append.rows);
+  if (!check.fits) return map_anew(now, append);
+  if (check.error) return *std::move(check.error);
+  return Mapped{stream->second.number, &mapping, std::move(check.sizes)};
+}
+
+Result<StreamTable::Mapped> StreamTable::map_anew(const Moment& now, const Append& append) {
+  const Define* const known = latest_of(append.schema.name, append.token);
+  Define latest = known == nullptr ? Define{0, 1, {}, append.token} : *known;
+  if (!append.rows.empty() && SparseStream::outgrows(latest, append.schema))
+    return make_sparse(now, append, latest);
+  if (known != nullptr && latest.id == 0) latest.id = last_id_ + 1;
+  std::vector<const Define*> others;
+  if (const auto stream = streams_.find(append.schema.name); stream != streams_.end()) {
+    for (const auto& [token, writer] : stream->second.writers) {
+      if (token != append.token) others.push_back(&writer.mapping.latest);
     }
-  };
-  std::optional<StreamMapping> fresh;
-  if (known == streams_.end() || known->second.incoming != append.schema ||
-      !holds(known->second, rows)) {
-    Define latest = known == streams_.end() ? Define{0, 1, {}, append.token} : known->second.latest;
-    if (!rows.empty() && SparseStream::outgrows(latest, append.schema)) {
-      SparseStream sparse;
-      for (const Define& each : defines_) {
-        if (each.schema.name == key.first && each.token == key.second) sparse.add(each);
-      }
-      sparse.continue_from(latest);
-      Result<Mapped> mapped = map_sparse(now, append, sparse);
-      if (mapped.ok()) sparse_.emplace(key, std::move(sparse));
-      return mapped;
-    }
-    if (inherited) latest.id = last_id_ + 1;
-    std::vector<const Define*> others;
-    for_other_writers([&](const StreamMapping& other) { others.push_back(&other.latest); });
-    // Others must not be able to spend much of this writer's share.
-    const bool adopts = token_costs_[append.token] < kOwnDefinitionsMax / 8 && has_ample_room();
-    Result<StreamMapping> mapped =
-        map_shared_stream(append.schema, rows, latest, last_id_ + 1, std::move(others), adopts);
-    if (!mapped.ok())
-      return with_unfit_fields(mapped.error(), append.schema, latest.schema, nullptr);
-    fresh = *std::move(mapped);
-    if (fresh->defines && known != streams_.end()) reuse_definition(*fresh, defines_);
   }
-  DUNLIN_ASSIGN(std::vector<std::size_t> sizes, row_sizes(fresh ? *fresh : known->second, rows));
-  if (fresh && fresh->defines) {
+  // Others must not be able to spend much of this writer's share.
+  const bool adopts = token_costs_[append.token] < kOwnDefinitionsMax / 8 && has_ample_room();
+  Result<StreamMapping> fresh = map_shared_stream(append.schema, append.rows, latest, last_id_ + 1,
+                                                  std::move(others), adopts);
+  if (!fresh.ok()) return with_unfit_fields(fresh.error(), append.schema, latest.schema, nullptr);
+  if (fresh->defines && known != nullptr) reuse_definition(*fresh, defines_);
+  RowCheck check = check_rows(*fresh, append.rows);
+  if (check.error) return *std::move(check.error);
+  if (fresh->defines) {
     const Result<void> afforded =
         check_quota(append, quota_taken_by(fresh->latest), /*sparse=*/false);
-    if (!afforded.ok() && known != streams_.end())
-      return with_unfit_fields(afforded.error(), append.schema, known->second.latest.schema,
-                               &*fresh);
-    DUNLIN_TRY(afforded);
+    if (!afforded.ok())
+      return with_unfit_fields(afforded.error(), append.schema, latest.schema, &*fresh);
   }
   // All checks are done. From here on nothing fails.
-  if (fresh) {
-    if (fresh->labels_dropped)
-      c_.notice(Notice::Kind::labels_dropped, c_.self(), append.schema.name);
-    if (fresh->latest.id > last_id_) {
-      add_definition(now, *fresh);
-      for_other_writers([](StreamMapping& other) { other.incoming = {}; });  // they map anew
-      // Without rows, only the definition makes a flush wait for this append.
-      if (rows.empty()) tracks_.await_control(append.ticket);
-    }
-    known = streams_.insert_or_assign(key, *std::move(fresh)).first;
+  if (fresh->labels_dropped) c_.notice(Notice::Kind::labels_dropped, c_.self(), append.schema.name);
+  Stream& stream = add_stream(append.schema.name);
+  if (fresh->latest.id > last_id_) {
+    add_definition(now, *fresh);
+    for (auto& [token, writer] : stream.writers) writer.mapping.incoming = {};  // they map anew
+    // Without rows, only the definition makes a flush wait for this append.
+    if (append.rows.empty()) tracks_.await_control(append.ticket);
   }
-  return Mapped{&known->second, std::move(sizes)};
+  StreamMapping& mapping = stream.writers[append.token].mapping;
+  mapping = *std::move(fresh);
+  return Mapped{stream.number, &mapping, std::move(check.sizes)};
+}
+
+Result<StreamTable::Mapped> StreamTable::make_sparse(const Moment& now, const Append& append,
+                                                     const Define& latest) {
+  auto sparse = std::make_unique<SparseStream>();
+  for (const Define& each : defines_) {
+    if (each.schema.name == append.schema.name && each.token == append.token) sparse->add(each);
+  }
+  sparse->continue_from(latest);
+  Result<Mapped> mapped = map_sparse(now, append, *sparse);
+  if (mapped.ok()) add_stream(append.schema.name).writers[append.token].sparse = std::move(sparse);
+  return mapped;
 }
 
 Result<StreamTable::Mapped> StreamTable::map_sparse(const Moment& now, const Append& append,
@@ -161,31 +186,33 @@ Result<StreamTable::Mapped> StreamTable::map_sparse(const Moment& now, const App
   const auto afford = [&](std::size_t cost) { return check_quota(append, cost, /*sparse=*/true); };
   Result<SparseStream::Mapped> mapped = stream.map(append.schema, append.rows, last_id_, afford);
   if (!mapped.ok()) {
-    const auto known = streams_.find({append.schema.name, append.token});
-    if (known == streams_.end()) return mapped.error();
-    return with_unfit_fields(mapped.error(), append.schema, known->second.latest.schema, nullptr);
+    const Define* const known = latest_of(append.schema.name, append.token);
+    if (known == nullptr) return mapped.error();
+    return with_unfit_fields(mapped.error(), append.schema, known->schema, nullptr);
   }
+  Stream& named = add_stream(append.schema.name);
   for (const SparseStream::Batch& batch : mapped->batches) {
     if (batch.mapping.labels_dropped)
       c_.notice(Notice::Kind::labels_dropped, c_.self(), append.schema.name);
     if (batch.mapping.latest.id <= last_id_) continue;
     add_definition(now, batch.mapping);
-    list_sparse_fields(batch.mapping.latest, streams_[{append.schema.name, append.token}]);
+    list_sparse_fields(batch.mapping.latest, named.writers[append.token].mapping);
   }
-  return Mapped{.sparse = *std::move(mapped)};
+  return Mapped{.stream = named.number, .sparse = *std::move(mapped)};
 }
 
 void StreamTable::add_definition(const Moment& now, const StreamMapping& mapping) {
   last_id_ = mapping.latest.id;
+  by_id_.push_back(static_cast<std::uint32_t>(defines_.size()));
   defines_.push_back(mapping.latest);
   if (mapping.defines) charge(mapping.latest);
   tracks_.cut_control(now, mapping.latest);
 }
 
 bool StreamTable::admits(const std::string& stream, bool may_be_new) const {
-  const auto known = streams_.find({stream, ""});
+  const Define* const known = latest_of(stream, "");
   const std::size_t own = token_costs_.contains("") ? token_costs_.at("") : 0;
-  return (known != streams_.end() && !known->second.latest.schema.fields.empty()) ||
+  return (known != nullptr && !known->schema.fields.empty()) ||
          (may_be_new && is_within_share(own, defines_cost_));
 }
 
@@ -232,18 +259,18 @@ void StreamTable::charge(const Define& define) {
 // Returns how many tags and fields all writers have given a stream, before and after an append.
 // Returns zeros if the writers are too few or too small to crowd each other out.
 std::pair<std::size_t, std::size_t> StreamTable::count_shared_columns(const Append& append) const {
-  const auto first = streams_.lower_bound({append.schema.name, ""});
-  auto end = first;
+  const auto stream = streams_.find(append.schema.name);
+  if (stream == streams_.end()) return {};
   std::size_t sum = append.schema.fields.size();
   bool shared = false;
-  for (; end != streams_.end() && end->first.first == append.schema.name; ++end) {
-    sum += end->second.latest.schema.fields.size();
-    shared = shared || end->first.second != append.token;
+  for (const auto& [token, writer] : stream->second.writers) {
+    sum += writer.mapping.latest.schema.fields.size();
+    shared = shared || token != append.token;
   }
   if (!shared || sum <= kWriterFieldsMax) return {};
   std::set<std::string_view> names;
-  for (auto at = first; at != end; ++at) {
-    for (const Field& field : at->second.latest.schema.fields) names.insert(field.name);
+  for (const auto& [token, writer] : stream->second.writers) {
+    for (const Field& field : writer.mapping.latest.schema.fields) names.insert(field.name);
   }
   const std::size_t before = names.size();
   for (const Field& field : append.schema.fields) names.insert(field.name);
@@ -251,8 +278,9 @@ std::pair<std::size_t, std::size_t> StreamTable::count_shared_columns(const Appe
 }
 
 const Define* StreamTable::find(std::uint64_t id) const {
-  const auto define = std::ranges::find(defines_, id, &Define::id);
-  return define == defines_.end() ? nullptr : &*define;
+  const auto id_at = [this](std::uint32_t index) { return defines_[index].id; };
+  const auto at = std::ranges::lower_bound(by_id_, id, {}, id_at);
+  return at == by_id_.end() || id_at(*at) != id ? nullptr : &defines_[*at];
 }
 
 const Define* StreamTable::with_summaries(std::uint64_t id) {
@@ -264,8 +292,8 @@ const Define* StreamTable::with_summaries(std::uint64_t id) {
 }
 
 const Define* StreamTable::own_latest(const std::string& stream) const {
-  const auto known = streams_.find({stream, ""});
-  return known == streams_.end() || known->second.latest.id == 0 ? nullptr : &known->second.latest;
+  const Define* const known = latest_of(stream, "");
+  return known == nullptr || known->id == 0 ? nullptr : known;
 }
 
 bool StreamTable::has_ample_room() const {

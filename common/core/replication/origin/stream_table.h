@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <vector>
@@ -21,9 +22,10 @@ class StreamTable {
 
   // Says how to store the rows of an append.
   struct Mapped {
+    std::size_t stream = 0;  // counts the names of streams from 0; the same for all writers
     // Null if the stream is sparse. Lasts until the next map().
     const StreamMapping* mapping = nullptr;
-    std::vector<std::size_t> sizes = {};  // of row_sizes()
+    std::vector<std::uint32_t> sizes = {};  // as in RowCheck
     SparseStream::Mapped sparse = {};
   };
   // Checks an append, and cuts the definitions that it needs into track 0. Fails with
@@ -44,8 +46,21 @@ class StreamTable {
   bool has_ample_room() const;
 
  private:
-  using Key = std::pair<std::string, std::string>;  // name and token
+  struct Writer {
+    // A definition of a former epoch has the id 0 until the current logs repeat it.
+    StreamMapping mapping;
+    // If set, `mapping` only lists the tags and fields, for the other writers to see.
+    std::unique_ptr<SparseStream> sparse;
+  };
+  struct Stream {
+    std::size_t number = 0;                 // as in Mapped
+    std::map<std::string, Writer> writers;  // by token
+  };
 
+  Stream& add_stream(const std::string& name);
+  const Define* latest_of(const std::string& name, const std::string& token) const;
+  Result<Mapped> map_anew(const Moment& now, const Append& append);
+  Result<Mapped> make_sparse(const Moment& now, const Append& append, const Define& latest);
   Result<Mapped> map_sparse(const Moment& now, const Append& append, SparseStream& stream);
   void resume_sparse(const std::vector<Define>& stored, bool new_epoch);
   void add_definition(const Moment& now, const StreamMapping& mapping);
@@ -55,10 +70,9 @@ class StreamTable {
 
   Context& c_;
   OwnTracks& tracks_;
-  // A stream of a former epoch has the id 0 until the current logs define it.
-  std::map<Key, StreamMapping> streams_;
-  std::map<Key, SparseStream> sparse_;  // these streams no longer use their mapping in `streams_`
-  std::vector<Define> defines_;
+  std::map<std::string, Stream> streams_;
+  std::vector<Define> defines_;       // in the order of the log
+  std::vector<std::uint32_t> by_id_;  // their indexes, in the order of their ids
   std::size_t defines_cost_ = 0;  // their definition_cost(), and that of the streams with the id 0
   // The same by token. Tokens and points also pay for former epochs, so that a restart gives no
   // new share.

@@ -2,6 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include "common/base/random.h"
+#include "common/base/row_parts.h"
+
 namespace dunlin::replication {
 namespace {
 
@@ -67,7 +70,101 @@ TEST(StreamMapping, ATagMustBeText) {
   rows.add_real(1);
   const StreamMapping mapping = map_stream(kRoomAsTag, rows, {}, 1).value();
   EXPECT_EQ(mapping.latest.schema, kRoomAsTag);
-  EXPECT_EQ(row_sizes(mapping, rows).error().code, Errc::invalid_argument);
+  EXPECT_EQ(check_rows(mapping, rows).error.value().code, Errc::invalid_argument);
+}
+
+TEST(StreamMapping, EachTextMustBeUtf8ThoughTheirBufferIs) {
+  Rows rows(2);
+  rows.begin_row(0);
+  rows.add_text("a long room \xc2");
+  rows.add_text("\xb0");
+  const StreamMapping mapping = map_stream(kRoomAsTag, rows, {}, 1).value();
+  EXPECT_TRUE(check_rows(mapping, rows).error);
+  rows.set_text(0, 0, "\xc2\xb0");
+  rows.set_text(0, 1, "");
+  EXPECT_FALSE(check_rows(mapping, rows).error);
+}
+
+// Returns some of the fields a to d, now and then twice or with another type or metadata.
+StreamSchema random_air(Random& random) {
+  StreamSchema schema{"air", {}};
+  for (std::uint64_t left = random.below(4); left > 0; --left) {
+    const std::uint64_t which = random.below(4);
+    Field& field = schema.fields.emplace_back();
+    field.name = std::string(1, static_cast<char>('a' + which));
+    field.type = static_cast<FieldType>(random.below(20) == 0 ? random.below(6) : which + 2);
+    if (random.below(10) == 0) field.decimals = static_cast<std::uint8_t>(random.below(3));
+    if (random.below(20) == 0) field.unit = random.below(2) == 0 ? "m" : "s";
+    if (random.below(20) == 0) field.kind = static_cast<FieldKind>(random.below(6));
+    if (random.below(20) == 0) field.label = random.below(2) == 0 ? "x" : "\n";
+  }
+  return schema;
+}
+
+TEST(StreamMapping, RemappingFieldsAgreesWithMappingAnew) {
+  Random random(1);
+  int remapped = 0;
+  for (int stream = 0; stream < 100; ++stream) {
+    StreamMapping known;
+    for (int i = 0; i < 30; ++i) {
+      const StreamSchema incoming = random_air(random);
+      Rows rows(incoming.fields.size());
+      rows.resize(1);
+      if (rows.fields() > 0 && random.below(4) == 0) rows.set_integer(0, 0, 1);
+      const Result<StreamMapping> anew = map_stream(incoming, rows, known.latest, 1);
+      if (remap_fields(known, incoming) && check_rows(known, rows).fits) {
+        ASSERT_TRUE(anew.ok());
+        ASSERT_FALSE(anew->defines);
+        ASSERT_EQ(known.columns, anew->columns);
+        remapped += 1;
+      }
+      if (anew.ok()) known = *anew;
+    }
+  }
+  EXPECT_GT(remapped, 300);
+}
+
+TEST(StreamMapping, ARangeOfRowsIsReorderedAndScaled) {
+  const Field tag{"room", FieldType::tag}, fine{"t", FieldType::decimal, "", 2};
+  const Define latest{1, 1, {"air", {tag, {"absent"}, fine}}};
+  Rows rows(2), expected(3);
+  for (const std::int64_t value : {std::int64_t{7}, std::int64_t{8}, INT64_MAX}) {
+    rows.begin_row(value % 10);
+    rows.add_decimal(value, -1);
+    rows.add_text(std::to_string(value % 100));
+  }
+  RowParts::series(rows) = {10, 11, 12};
+  expected.resize(2);
+  expected.set_time(0, 8);
+  expected.set_text(0, 0, "8");
+  expected.set_integer(0, 2, 8000);
+  expected.set_time(1, 7);
+  expected.set_text(1, 0, "7");
+  expected.set_text(1, 2, "9223372036854775807e1");
+  const StreamMapping mapping =
+      map_stream({"air", {{"t", FieldType::decimal}, tag}}, rows, latest, 2).value();
+  Samples samples{1, {}, 0, Rows(3)};
+  add_rows(mapping, rows, 1, 3, samples);
+  EXPECT_EQ(samples, (Samples{1, {}, 8, expected}));
+  EXPECT_EQ(RowParts::series(samples.rows), (std::vector<std::uint64_t>{11, 12}));
+}
+
+TEST(StreamMapping, CopiedTextsTakeNoMoreRoomThanTheirCellsNeed) {
+  Rows rows(1);
+  rows.resize(4);
+  rows.set_text(0, 0, "hall");
+  rows.set_text(1, 0, std::string(1000, 'x'));
+  rows.set_text(2, 0, "attic");
+  RowParts::cells(rows)[3] = rows.cell(0, 0);
+  const StreamMapping mapping =
+      map_stream({"air", {{"room", FieldType::tag}}}, rows, {}, 1).value();
+  Samples samples{1, {}, 0, Rows(1)};
+  add_rows(mapping, rows, 2, 4, samples);
+  EXPECT_EQ(RowParts::text(samples.rows), "attichall");
+  add_rows(mapping, rows, 0, 4, samples);
+  EXPECT_EQ(RowParts::text(samples.rows).size(), 9U + 1009);
+  EXPECT_EQ(samples.rows.text(samples.rows.cell(1, 0)), "hall");
+  EXPECT_EQ(samples.rows.text(samples.rows.cell(5, 0)), "hall");
 }
 
 TEST(StreamMapping, ALaterSmallSchemaDisplacesFieldsAdoptedFromAWideOne) {
