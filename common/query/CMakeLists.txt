@@ -23,7 +23,8 @@ dunlin_library(query CORE
     plan/totals_way.cc plan/values.cc reader/plan.cc
     columns/chunk_preview.cc columns/column_maker.cc columns/column_scan.cc columns/conditions.cc
     columns/lag_scan.cc plan/lags_way.cc plan/scaled.cc plan/selection.cc
-    columns/top_bar.cc sql/bucket_rows.cc sql/plain_cells.cc sql/plain_rows.cc sql/scan_notes.cc
+    columns/top_bar.cc columns/totals_cache.cc
+    sql/bucket_rows.cc sql/plain_cells.cc sql/plain_rows.cc sql/scan_notes.cc
     sql/table_columns.cc sql/table_question.cc
   DEPS dunlin::dialect dunlin::query_types dunlin::results dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

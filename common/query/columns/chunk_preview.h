@@ -3,6 +3,7 @@
 #include <map>
 
 #include "common/query/columns/conditions.h"
+#include "common/query/columns/totals_cache.h"
 #include "common/series/rollups/rollup_codec.h"
 #include "common/series/scan/chunk_index.h"
 
@@ -18,8 +19,8 @@ class ChunkPreview {
   // `chunk` must be one that suits(). Only constant() needs its `tags`. All arguments must outlive
   // the object.
   ChunkPreview(series::ChunkIndex& index, const series::Chunk& chunk, const RowChoice& choice,
-               const Tags* tags = nullptr)
-      : index_(index), chunk_(chunk), choice_(choice), tags_(tags) {}
+               const Tags* tags = nullptr, TotalsCache* cache = nullptr)
+      : index_(index), chunk_(chunk), choice_(choice), tags_(tags), cache_(cache) {}
   static bool suits(const series::Chunk& chunk);
 
   const series::Chunk& chunk() const { return chunk_; }  // `info` has its readings and times
@@ -36,11 +37,16 @@ class ChunkPreview {
   // Returns the hours of some field that has a number in each reading, so that their counts are
   // those of the rows. Returns null if there is none.
   Result<const ExactHours*> row_hours();
-  bool is_complete(const ExactHours& hours) const;  // says whether they count all rows
-  void ask_for_times() { timed_ = true; }  // of the hours; call it before anything reads them
+  // Returns the sum of a field's hours, which the cache may know without a read. Returns nothing
+  // where hours() returns null, and for a huge sum of integers.
+  Result<std::optional<ChunkTotals>> totals(std::size_t column);
+  bool is_complete(std::int64_t count) const;  // says whether that many numbers fill all rows
+  void ask_for_times() { timed_ = true; }      // of the hours; call it before anything reads them
 
   enum class Match : std::uint8_t { none, some, all };  // `some` also stands for "unknown"
-  // Says which rows of an hour with readings fulfil some conditions.
+  // Says which rows of the whole chunk fulfil some conditions. It needs only totals().
+  Result<Match> match(std::span<const FieldCondition> conditions);
+  // Does the same for an hour with readings.
   Result<Match> match(UtcMicros hour, std::span<const FieldCondition> conditions);
   // Does the same for the times and the conditions of the RowChoice.
   Result<Match> match(UtcMicros hour);
@@ -51,13 +57,16 @@ class ChunkPreview {
 
  private:
   Result<ByteView> rollups();
+  std::optional<series::WantedHours> wanted_hours(std::size_t column, std::size_t field) const;
   Result<std::optional<ExactHours>> read_hours(std::size_t column);
+  Result<Match> match(const FieldCondition& condition);
   Result<Match> match(UtcMicros hour, const FieldCondition& condition);
 
   series::ChunkIndex& index_;
   const series::Chunk& chunk_;
   const RowChoice& choice_;
   const Tags* tags_;
+  TotalsCache* cache_;
   std::optional<const ExactHours*> row_hours_;
   std::optional<Bytes> rollups_;
   std::map<std::size_t, std::optional<ExactHours>> hours_;  // by column

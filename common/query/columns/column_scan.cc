@@ -75,6 +75,7 @@ class ColumnScan final : public BatchSource {
   LookAtChunk look_;
   PlainCells cells_;
   SegmentScan scan_;
+  std::shared_ptr<TotalsCache> cache_;  // null without history
   std::optional<TopBar> bar_;
   bool at_end_ = false, reads_tags_ = false;
 
@@ -111,8 +112,10 @@ Result<void> ColumnScan::start() {
   scan_.look_at_chunks([this](const Chunk& chunk) { return look_at(chunk); });
   for (TagCondition& each : plan_.choice.tags) std::ranges::sort(each.values);
   batch_.columns.resize(plan_.columns.size());
-  if (!plan_.top || !TopBar::suits(*plan_.top)) return {};
-  return bar_.emplace(*plan_.top).raise_by_rollups(scan_.index(), plan_.choice);
+  if (plan_.top && TopBar::suits(*plan_.top)) bar_.emplace(*plan_.top);
+  if (!context_.catalog->has_history()) return {};
+  cache_ = TotalsCache::of(*context_.db);
+  return bar_ ? bar_->raise_by_rollups(scan_.index(), plan_.choice, *cache_) : Result<void>();
 }
 
 Result<const WantedFields*> ColumnScan::look_at(const Chunk& chunk) {
@@ -139,7 +142,7 @@ Result<const WantedFields*> ColumnScan::look_at(const Chunk& chunk) {
 Result<bool> ColumnScan::is_needed(const Chunk& chunk) {
   if (!matches(*known_.tags, plan_.choice.tags)) return false;
   if (!ChunkPreview::suits(chunk)) return true;
-  ChunkPreview preview(scan_.index(), chunk, plan_.choice, known_.tags);
+  ChunkPreview preview(scan_.index(), chunk, plan_.choice, known_.tags, cache_.get());
   if (look_) DUNLIN_TRY(look_(preview));
   return preview.may_match();
 }

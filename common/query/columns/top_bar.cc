@@ -22,37 +22,52 @@ void TopBar::raise_by(double score) {
   best_.pop_back();
 }
 
-Result<void> TopBar::raise_by(ChunkPreview& chunk) {
-  constexpr std::size_t kChunksMax = 500'000;  // the scan reads all further ones
+// Returns the `best` of the chunk's ChunkScore.
+Result<double> TopBar::raise_by_hours(ChunkPreview& chunk) {
   DUNLIN_ASSIGN(const ExactHours* const hours, chunk.hours(top_.column));
-  if (hours == nullptr) return {};
+  if (hours == nullptr) return HUGE_VAL;
   double best = -HUGE_VAL;
   for (const ExactHours::Hour& each : hours->hours) {
-    if (score(each) < bar_) continue;
+    if (best_score(each) < bar_) continue;
     DUNLIN_ASSIGN(const ChunkPreview::Match match, chunk.match(each.start));
-    if (match != ChunkPreview::Match::none) best = std::max(best, score(each));
-    if (match == ChunkPreview::Match::all) raise_by(score(each));
+    if (match != ChunkPreview::Match::none) best = std::max(best, best_score(each));
+    if (match == ChunkPreview::Match::all) raise_by(best_score(each));
   }
-  const bool nulls_come_first = !top_.descending && !chunk.is_complete(*hours);
-  if (!nulls_come_first && chunks_.size() < kChunksMax)
+  return best;
+}
+
+Result<void> TopBar::raise_by(ChunkPreview& chunk) {
+  constexpr std::size_t kChunksMax = 500'000;  // the scan reads all further ones
+  DUNLIN_ASSIGN(const std::optional<ChunkTotals> totals, chunk.totals(top_.column));
+  const bool may_count = !totals || (totals->count > 0 && best_score(*totals) >= bar_);
+  DUNLIN_ASSIGN(const double best, may_count ? raise_by_hours(chunk) : -HUGE_VAL);
+  const bool nulls_may_come_first =
+      !top_.descending && !(totals && chunk.is_complete(totals->count));
+  if (!nulls_may_come_first && chunks_.size() < kChunksMax)
     chunks_.push_back({chunk.chunk().info.id, best});
   return {};
 }
 
-Result<void> TopBar::raise_by_rollups(ChunkIndex& index, const RowChoice& choice) {
-  ChunkQueue queue(index, {index.times()});
+Result<void> TopBar::raise_by_rollups(ChunkIndex& index, const RowChoice& choice,
+                                      TotalsCache& cache) {
   DUNLIN_ASSIGN(const std::vector<StoredSeries> all, index.series());
-  for (const StoredSeries& each : all) queue.add(each);
-  for (std::vector<Chunk> chunks; !queue.empty();) {
+  ChunkQueue queue(index, {index.times()});
+  std::vector<Chunk> chunks;
+  // A queue of one series is much faster than one of all.
+  for (auto next = all.begin(); next != all.end() || !queue.empty();) {
+    if (queue.empty()) {
+      queue.add(*next++);
+      continue;
+    }
+    DUNLIN_TRY(index.snapshot().check_time());
     DUNLIN_TRY(queue.pop(chunks));
     for (const Chunk& chunk : chunks) {
-      DUNLIN_TRY(index.snapshot().check_time());
       if (!ChunkPreview::suits(chunk)) continue;
       if (!choice.tags.empty()) {
         DUNLIN_ASSIGN(const Tags* const tags, index.shown_tags(chunk));
         if (!matches(*tags, choice.tags)) continue;
       }
-      ChunkPreview preview(index, chunk, choice);
+      ChunkPreview preview(index, chunk, choice, nullptr, &cache);
       DUNLIN_TRY(raise_by(preview));
     }
   }

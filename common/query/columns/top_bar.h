@@ -15,7 +15,8 @@ class TopBar {
   std::size_t column() const { return top_.column; }
 
   // Raises the bar by the extremes of the hours, before any row is read. `index` must be started.
-  Result<void> raise_by_rollups(series::ChunkIndex& index, const RowChoice& choice);
+  Result<void> raise_by_rollups(series::ChunkIndex& index, const RowChoice& choice,
+                                TotalsCache& cache);
   // Returns false if no row of the chunk reaches the bar.
   bool may_reach(const series::Chunk& chunk) const;
   // Removes the rows below the bar, and raises it by the others. Each row may come only once.
@@ -23,10 +24,11 @@ class TopBar {
 
  private:
   Result<void> raise_by(ChunkPreview& chunk);
+  Result<double> raise_by_hours(ChunkPreview& chunk);
   // A greater score comes earlier in the order. Values that differ may have the same score.
   double score(const ValueView& value) const;
-  double score(const ExactHours::Hour& hour) const {
-    return top_.descending ? hour.max : -hour.min;
+  double best_score(const auto& numbers) const {
+    return top_.descending ? numbers.max : -numbers.min;
   }
   void raise_by(double score);
 

@@ -7,12 +7,11 @@ Result<void> TotalsTable::take_from(ChunkPreview& chunk) {
   if (needs_readings_) return {};
   const TimeSpan times = chunk.chunk().times();
   const TimeSpan slice = groups_.slice_at(times.first);
-  const bool whole = slice.contains(times) && plan_.choice.fields.empty() && !has_filters_ &&
-                     plan_.choice.times.value_or(kAllTimes).contains(times);
+  const bool whole =
+      slice.contains(times) && plan_.choice.times.value_or(kAllTimes).contains(times);
   if (!whole && cuts_hours(times)) return {};
 
   // The scan goes on until it has rows to return. So a full table takes nothing, and gets its turn.
-  const std::uint64_t readings = chunk.chunk().info.readings;
   const auto hours = static_cast<std::size_t>(times.last / series::kHourMicros -
                                               times.first / series::kHourMicros + 2);
   lacks_room_ = lacks_room_ || bytes(whole || plan_.slice == 0 ? 1 : hours) > bytes_max_;
@@ -20,15 +19,19 @@ Result<void> TotalsTable::take_from(ChunkPreview& chunk) {
 
   const std::optional<Groups::Keys> keys = keys_of(chunk);
   if (!keys) return {};
-  if (needs_times_ && !whole) chunk.ask_for_times();
+  const bool has_conditions = has_filters_ || !plan_.choice.fields.empty();
+  if (needs_times_ && (!whole || has_conditions)) chunk.ask_for_times();
+  DUNLIN_ASSIGN(const bool totalled, whole ? read_totals(chunk) : false);
+  if (totalled) {
+    const auto rows = static_cast<std::int64_t>(chunk.chunk().info.readings);
+    add_piece(groups_.find(*keys, slice), {times, rows});
+    chunk.take();
+    return {};
+  }
   DUNLIN_ASSIGN(const bool decided, decides_hours(chunk));
   if (!decided) return {};
   DUNLIN_ASSIGN(const bool exact, read_hours(chunk));
-  if (!exact) return {};
-  if (!whole) return take_hours(chunk, *keys);
-  add_piece(groups_.find(*keys, slice), {kAllTimes, times, static_cast<std::int64_t>(readings)});
-  chunk.take();
-  return {};
+  return exact ? take_hours(chunk, *keys) : Result<void>();
 }
 
 // Returns whether the range or the slices cut an hour of a chunk. Decoding one hour takes nearly as
@@ -51,6 +54,29 @@ std::optional<Groups::Keys> TotalsTable::keys_of(const ChunkPreview& chunk) {
     keys = groups_.extend(keys, *value);
   }
   return keys;
+}
+
+// Sets Source::totals and Source::chosen for the whole chunk. Returns false unless the plan takes
+// all its rows, each filter takes all or none, and the totals are exact.
+Result<bool> TotalsTable::read_totals(ChunkPreview& chunk) {
+  using Match = ChunkPreview::Match;
+  DUNLIN_ASSIGN(const Match of_plan, chunk.match(plan_.choice.fields));
+  if (of_plan != Match::all) return false;
+  for (Source& source : sources_) {
+    DUNLIN_ASSIGN(const Match of_filter, chunk.match(source.filter));
+    if (of_filter == Match::some) return false;
+    source.chosen = of_filter == Match::all;
+    if (!source.column || !source.is_field()) continue;
+    std::optional<ChunkTotals> found;
+    if (const std::optional<ValueView> value = chunk.constant(*source.column)) {
+      if (value->index() == 0) found.emplace();
+    } else {
+      DUNLIN_ASSIGN(found, chunk.totals(source.column->index));
+    }
+    if (!found) return false;
+    source.totals = *found;
+  }
+  return true;
 }
 
 // Returns false if only the readings can tell the values of a source.
@@ -116,32 +142,41 @@ Result<void> TotalsTable::take_hours(ChunkPreview& chunk, Groups::Keys keys) {
       slice = groups_.slice_at(times.first);
       group = groups_.find(keys, slice);
     }
-    add_piece(group, {{hour.start, hour.start}, times, hour.count});
+    read_hour(hour.start);
+    add_piece(group, {times, hour.count});
   }
   chunk.take();
   return {};
+}
+
+// Sets Source::totals to those of an hour. The hours of a chunk must come in ascending order.
+void TotalsTable::read_hour(UtcMicros start) {
+  for (Source& source : sources_) {
+    source.totals = {};
+    if (source.hours == nullptr) continue;
+    const std::vector<ExactHours::Hour>& all = source.hours->hours;
+    std::size_t& at = source.next_hour;
+    while (at < all.size() && all[at].start < start) ++at;
+    if (at == all.size() || all[at].start != start) continue;
+    source.totals = {all[at].min, all[at].max, all[at].sum,
+                     static_cast<std::uint32_t>(all[at].count), source.hours->integers};
+  }
 }
 
 void TotalsTable::add_piece(std::uint32_t group, const Piece& piece) {
   resize_measures();
   for (Source& source : sources_) {
     if (!source.chosen) continue;
+    const auto& [min, max, sum, count, integers] = source.totals;
+    const auto whole = [](double number) { return static_cast<std::int64_t>(number); };
     if (!source.is_field()) {
       source.measure.add(
           group, NumberTotals<std::int64_t>{piece.rows, piece.times.first, piece.times.last});
-    }
-    if (source.hours == nullptr) continue;
-    const std::vector<ExactHours::Hour>& all = source.hours->hours;
-    std::size_t& at = source.next_hour;
-    while (at < all.size() && all[at].start < piece.hours.first) ++at;
-    for (; at < all.size() && all[at].start <= piece.hours.last; ++at) {
-      const auto& [start, times, count, min, max, sum] = all[at];
-      const auto whole = [](double number) { return static_cast<std::int64_t>(number); };
-      if (source.hours->integers) {
-        source.measure.add(group, NumberTotals{count, whole(min), whole(max), whole(sum)});
-      } else {
-        source.measure.add(group, NumberTotals{count, min, max, sum});
-      }
+    } else if (count > 0 && integers) {
+      source.measure.add(group,
+                         NumberTotals<std::int64_t>{count, whole(min), whole(max), whole(sum)});
+    } else if (count > 0) {
+      source.measure.add(group, NumberTotals<double>{count, min, max, sum});
     }
   }
 }

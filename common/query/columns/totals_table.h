@@ -33,13 +33,13 @@ class TotalsTable {
     // In the current chunk, these are the field's hours, and the first of them that is still ahead.
     const ExactHours* hours = nullptr;
     std::size_t next_hour = 0;
-    bool chosen = true;  // the filter takes the current hour
+    ChunkTotals totals = {};  // of the field in the current piece
+    bool chosen = true;       // the filter takes the current piece
 
     bool is_field() const { return column && column->kind != ScanColumn::Kind::time; }
   };
-  // Some rows of a chunk that lie in one slice.
+  // The rows of a chunk, or of one of its hours, which lie in one slice.
   struct Piece {
-    TimeSpan hours;  // covers their starts
     TimeSpan times;  // of the first and the last row, if a source needs them
     std::int64_t rows;
   };
@@ -53,11 +53,13 @@ class TotalsTable {
   bool finish_rows(RowBatch& out);
 
   std::optional<Groups::Keys> keys_of(const ChunkPreview& chunk);
+  Result<bool> read_totals(ChunkPreview& chunk);
   Result<bool> read_hours(ChunkPreview& chunk);
   bool cuts_hours(TimeSpan times) const;
   Result<ChunkPreview::Match> match(ChunkPreview& chunk, UtcMicros hour);
   Result<bool> decides_hours(ChunkPreview& chunk);
   Result<void> take_hours(ChunkPreview& chunk, Groups::Keys keys);
+  void read_hour(UtcMicros start);
   void add_piece(std::uint32_t group, const Piece& piece);
 
   TotalsPlan plan_;

@@ -204,6 +204,7 @@ sqlite3_module plans_module() {
 Result<void> register_plans_table(Plans& plans) {
   static const sqlite3_module module = plans_module();
   sqlite3* const db = plans.context->db->raw();
+  plans.cache = TotalsCache::of(*plans.context->db);
   if (sqlite3_create_module(db, kPlansTable, &module, &plans) == SQLITE_OK) return {};
   return storage::sqlite_error(db, "cannot register the table of plans");
 }

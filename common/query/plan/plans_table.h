@@ -1,7 +1,9 @@
 #pragma once
 
+#include <memory>
 #include <string>
 
+#include "common/query/columns/totals_cache.h"
 #include "common/query/plan/column_plan.h"
 
 // The virtual table through which SQLite reads the batches of a plan:
@@ -22,6 +24,7 @@ inline constexpr std::size_t kArgumentsMax = 14;
 struct Plans {
   series::Snapshot* context = nullptr;
   std::vector<ColumnPlan> all = {};
+  std::shared_ptr<TotalsCache> cache = {};  // keeps it alive between the scans
 };
 
 // `plans` must outlive the connection of its context.

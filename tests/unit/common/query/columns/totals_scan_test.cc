@@ -7,6 +7,7 @@
 
 #include "common/base/random.h"
 #include "common/query/columns/ranked_numbers.h"
+#include "common/query/columns/totals_cache.h"
 #include "common/query/columns/totals_plan.h"
 #include "common/query/query.h"
 #include "common/query/sql/shown_words.h"
@@ -298,6 +299,21 @@ TEST_F(PartialAggregates, ComeFromHoursUnlessTheSlicesCutThem) {
   EXPECT_GT(reader().segments_decoded(), 0U);
 }
 
+TEST_F(PartialAggregates, OfWholeChunksNeedNoSecondReadByAnyReader) {
+  write_history();
+  const std::string sql =
+      "SELECT room, count(*), sum(d), max(r) FILTER (WHERE d > -100), min(n) FILTER (WHERE d > 100)"
+      " FROM air WHERE room = 'plain' AND n >= 0 GROUP BY 1";
+  const ValueRows first = reader().query(sql).value().rows;
+  storage::Connection file = *storage::Connection::open(path_, SQLITE_OPEN_READWRITE);
+  ASSERT_TRUE(file.execute("DELETE FROM history_derived").ok());
+  Reader other = *Reader::open(path_);
+  EXPECT_EQ(other.query(sql).value().rows, first);
+  EXPECT_THAT(other.query("SELECT time FROM air WHERE room = 'plain' AND d > 100").value().rows,
+              testing::IsEmpty());
+  EXPECT_EQ(other.segments_decoded(), 0U);
+}
+
 TEST_F(PartialAggregates, LeaveAFullTableInParts) {
   define();
   write(0, kMinutes);
@@ -336,6 +352,29 @@ TEST_F(PartialAggregates, OfValuesGiveThePercentilesOfPlainRows) {
   }
   for (const char* const blob : {"x'00'", "x'00ffff030002'", "'text'"})
     EXPECT_FALSE(reader().query(std::string("SELECT median_of_values(") + blob + ")").ok()) << blob;
+}
+
+TEST(TotalsCacheTest, KeepsAPartOfTooManyChunksAndConfusesNone) {
+  TotalsCache cache;
+  // Asks for some chunks as a scan would, and returns the share that was cached.
+  const auto scan = [&cache](std::size_t chunks) {
+    Random hashes(1);
+    std::size_t hits = 0;
+    for (std::uint32_t id = 1; id <= chunks; ++id) {
+      const TotalsCache::Key key{id, hashes.below(UINT32_MAX)};
+      const std::optional<ChunkTotals> found = cache.find(key);
+      if (!found) cache.add(key, {.count = id});
+      if (found && found->count != id) ADD_FAILURE() << id;
+      hits += found ? 1U : 0U;
+    }
+    return static_cast<double>(hits) / static_cast<double>(chunks);
+  };
+  EXPECT_EQ(scan(20'000), 0);
+  EXPECT_GT(scan(20'000), 0.99);
+  scan(2 * TotalsCache::kEntriesMax);
+  const double share = scan(2 * TotalsCache::kEntriesMax);
+  EXPECT_GT(share, 0.1);
+  EXPECT_LE(share, 0.5);
 }
 
 TEST(RankedNumbersTest, AgreesWithSortingWhetherNumbersRepeatOrNot) {

@@ -238,6 +238,55 @@ TEST_F(BothWays, AgreeOnTheHistoryOfAGateway) {
   compare_random("retention");
 }
 
+// The readers stay open, so each stage meets the totals that the earlier ones have cached.
+TEST_F(BothWays, AgreeAfterEachChangeOfHistory) {
+  open_as_gateway();
+  define();
+  Readers both = open(), customer = open({"acme"});
+  const auto ask_all = [&] {
+    for (const char* const sql :
+         {"SELECT device, room, count(*), count(t), sum(t), min(p), max(p), sum(n) FROM air"
+          " GROUP BY 1, 2",
+          "SELECT room, count(*), sum(p) FILTER (WHERE p >= 0) FROM air WHERE p < 35 GROUP BY 1",
+          "SELECT count(*), sum(n) FROM air WHERE p > 35",
+          "SELECT count(*) FROM air WHERE t = 'E4' OR t IS NULL",
+          "SELECT p, time, room, device FROM air ORDER BY p DESC, 2, 3, 4 LIMIT 3",
+          "SELECT p, time, room, device FROM air WHERE room = 'hall' ORDER BY p, 2, 3, 4 LIMIT "
+          "3"}) {
+      compare(both, sql);
+      compare(customer, sql);
+    }
+    RandomSql queries(random_, kFirst, origins_[1].node());
+    for (int i = 0; i < 3; ++i) compare(both, queries.query());
+  };
+  const auto check = [&](const char* stage) {
+    SCOPED_TRACE(stage);
+    ask_all();
+    DUNLIN_ASSERT_OK(test::compact_all(*store_));
+    SCOPED_TRACE("compacted");
+    ask_all();
+  };
+  // Only chunks as dense as these have hours.
+  for (const std::size_t device : {0U, 1U})
+    write(device, {kFirst, kFirst + 120 * kMinute}, 40 * kSecond);
+  check("written");
+  correct("UPDATE air SET p = p + 9 WHERE room = 'hall'");
+  check("corrected");
+  correct("UPDATE air SET p = p + 50 WHERE room = 'hall' AND device = 'two'");
+  check("corrected again");
+  DUNLIN_ASSERT_OK(tables_.run(
+      "INSERT INTO fleet_corrections VALUES (?1 || '', ?1, 'undo', '[\"air\"]', '1', '', '')",
+      ++corrections_));
+  check("undone");
+  write(1, {kFirst, kFirst + 120 * kMinute}, 40 * kSecond);
+  write(0, {kFirst + 120 * kMinute, kFirst + 240 * kMinute}, 40 * kSecond);
+  check("points replaced, and chunks merged");
+  correct("DELETE FROM air WHERE p > 28");
+  check("deleted");
+  DUNLIN_ASSERT_OK(test::roll_up_until(*store_, kFirst + 200 * kMinute));
+  check("retention");
+}
+
 TEST_F(BothWays, ExplainNamesTheWay) {
   define();
   write_first();
