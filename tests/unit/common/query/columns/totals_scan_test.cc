@@ -314,6 +314,15 @@ TEST_F(PartialAggregates, OfWholeChunksNeedNoSecondReadByAnyReader) {
   EXPECT_EQ(other.segments_decoded(), 0U);
 }
 
+TEST_F(PartialAggregates, CountWordsThatAnEarlierStatementHasHidden) {
+  write_history();
+  const TotalsPlan plan{.choice = {.tags = {{"room", {""}}}},
+                        .partials = {{Partial::Kind::count, of_stream(kWorded)}}};
+  const ValueRows without_words = partial_rows(plan);
+  shows_words_ = true;
+  EXPECT_NE(partial_rows(plan), without_words);
+}
+
 TEST_F(PartialAggregates, LeaveAFullTableInParts) {
   define();
   write(0, kMinutes);
