@@ -107,15 +107,18 @@ Result<void> ColumnScan::start() {
   for (std::size_t i = 0; i < columns.size(); ++i)
     reads_tags_ = reads_tags_ || (columns[i].is_tag && question.used[kOfStream + i]);
   of_chunk_ = question.filter.wanted;
-  DUNLIN_TRY(scan_.start(std::move(question.filter)));
-  DUNLIN_TRY(ScanNotes::add_gaps(scan_.index(), true));
-  scan_.look_at_chunks([this](const Chunk& chunk) { return look_at(chunk); });
   for (TagCondition& each : plan_.choice.tags) std::ranges::sort(each.values);
   batch_.columns.resize(plan_.columns.size());
-  if (plan_.top && TopBar::suits(*plan_.top)) bar_.emplace(*plan_.top);
-  if (!context_.catalog->has_history()) return {};
-  cache_ = TotalsCache::of(*context_.db);
-  return bar_ ? bar_->raise_by_rollups(scan_.index(), plan_.choice, *cache_) : Result<void>();
+  if (context_.catalog->has_history()) cache_ = TotalsCache::of(*context_.db);
+  if (plan_.top && TopBar::suits(*plan_.top)) {
+    bar_.emplace(*plan_.top);
+    question.filter.choose_series = [this](std::vector<StoredSeries>& all) {
+      return bar_->raise_by_rollups(scan_.index(), plan_.choice, cache_.get(), all);
+    };
+  }
+  DUNLIN_TRY(scan_.start(std::move(question.filter)));
+  scan_.look_at_chunks([this](const Chunk& chunk) { return look_at(chunk); });
+  return ScanNotes::add_gaps(scan_.index(), true);
 }
 
 Result<const WantedFields*> ColumnScan::look_at(const Chunk& chunk) {

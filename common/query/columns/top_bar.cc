@@ -36,41 +36,55 @@ Result<double> TopBar::raise_by_hours(ChunkPreview& chunk) {
   return best;
 }
 
-Result<void> TopBar::raise_by(ChunkPreview& chunk) {
+// Does the same, and remembers the score. It is infinite if the scan must read the chunk.
+Result<double> TopBar::raise_by(ChunkPreview& chunk) {
   constexpr std::size_t kChunksMax = 500'000;  // the scan reads all further ones
   DUNLIN_ASSIGN(const std::optional<ChunkTotals> totals, chunk.totals(top_.column));
   const bool may_count = !totals || (totals->count > 0 && best_score(*totals) >= bar_);
   DUNLIN_ASSIGN(const double best, may_count ? raise_by_hours(chunk) : -HUGE_VAL);
-  const bool nulls_may_come_first =
-      !top_.descending && !(totals && chunk.is_complete(totals->count));
-  if (!nulls_may_come_first && chunks_.size() < kChunksMax)
-    chunks_.push_back({chunk.chunk().info.id, best});
-  return {};
+  // NULL comes first in ascending order.
+  if (!top_.descending && !(totals && chunk.is_complete(totals->count))) return HUGE_VAL;
+  if (chunks_.size() < kChunksMax) chunks_.push_back({chunk.chunk().info.id, best});
+  return best;
 }
 
-Result<void> TopBar::raise_by_rollups(ChunkIndex& index, const RowChoice& choice,
-                                      TotalsCache& cache) {
-  DUNLIN_ASSIGN(const std::vector<StoredSeries> all, index.series());
+// Returns the greatest score of the series' chunks.
+Result<double> TopBar::raise_by(const StoredSeries& series, ChunkIndex& index,
+                                const RowChoice& choice, TotalsCache* cache) {
+  double best = -HUGE_VAL;
   ChunkQueue queue(index, {index.times()});
-  std::vector<Chunk> chunks;
-  // A queue of one series is much faster than one of all.
-  for (auto next = all.begin(); next != all.end() || !queue.empty();) {
-    if (queue.empty()) {
-      queue.add(*next++);
-      continue;
-    }
+  queue.add(series);
+  for (std::vector<Chunk> chunks; !queue.empty();) {
     DUNLIN_TRY(index.snapshot().check_time());
     DUNLIN_TRY(queue.pop(chunks));
     for (const Chunk& chunk : chunks) {
-      if (!ChunkPreview::suits(chunk)) continue;
+      if (!ChunkPreview::suits(chunk)) {
+        best = HUGE_VAL;
+        continue;
+      }
       if (!choice.tags.empty()) {
         DUNLIN_ASSIGN(const Tags* const tags, index.shown_tags(chunk));
         if (!matches(*tags, choice.tags)) continue;
       }
-      ChunkPreview preview(index, chunk, choice, nullptr, &cache);
-      DUNLIN_TRY(raise_by(preview));
+      ChunkPreview preview(index, chunk, choice, nullptr, cache);
+      DUNLIN_ASSIGN(const double of_chunk, raise_by(preview));
+      best = std::max(best, of_chunk);
     }
   }
+  return best;
+}
+
+Result<void> TopBar::raise_by_rollups(ChunkIndex& index, const RowChoice& choice,
+                                      TotalsCache* cache, std::vector<StoredSeries>& all) {
+  std::vector<double> scores;
+  for (const StoredSeries& each : all) {
+    DUNLIN_ASSIGN(scores.emplace_back(), raise_by(each, index, choice, cache));
+  }
+  std::vector<StoredSeries> reaching;
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    if (scores[i] >= bar_) reaching.push_back(std::move(all[i]));
+  }
+  all = std::move(reaching);
   std::ranges::sort(chunks_, {}, &ChunkScore::id);
   best_.clear();  // these rows will come again
   return {};

@@ -14,16 +14,19 @@ class TopBar {
   explicit TopBar(RowsPlan::Top top) : top_(top) {}
   std::size_t column() const { return top_.column; }
 
-  // Raises the bar by the extremes of the hours, before any row is read. `index` must be started.
+  // Raises the bar by the extremes of the hours, before any row is read. Removes the series that
+  // have no row that reaches it. `index` must be started, and `cache` may be null.
   Result<void> raise_by_rollups(series::ChunkIndex& index, const RowChoice& choice,
-                                TotalsCache& cache);
+                                TotalsCache* cache, std::vector<series::StoredSeries>& all);
   // Returns false if no row of the chunk reaches the bar.
   bool may_reach(const series::Chunk& chunk) const;
   // Removes the rows below the bar, and raises it by the others. Each row may come only once.
   void keep_reaching(const BatchColumn& values, RowList& rows);
 
  private:
-  Result<void> raise_by(ChunkPreview& chunk);
+  Result<double> raise_by(const series::StoredSeries& series, series::ChunkIndex& index,
+                          const RowChoice& choice, TotalsCache* cache);
+  Result<double> raise_by(ChunkPreview& chunk);
   Result<double> raise_by_hours(ChunkPreview& chunk);
   // A greater score comes earlier in the order. Values that differ may have the same score.
   double score(const ValueView& value) const;

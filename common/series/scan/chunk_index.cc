@@ -353,6 +353,7 @@ Result<std::vector<StoredSeries>> ChunkIndex::series() {
   if (!filter_.only_unindexed && !filter_.untimed)
     DUNLIN_TRY(for_each_indexed(!has_tag_as_field_, take));
   std::ranges::stable_sort(found, {}, &StoredSeries::log);
+  if (filter_.choose_series) DUNLIN_TRY(filter_.choose_series(found));
   return found;
 }
 

@@ -39,6 +39,9 @@ struct ScanFilter {
   bool rollups = false;
   // Set this to allow all writes of a point, also those that later ones replace (points.h).
   bool as_written = false;
+  // If set, sees the result of ChunkIndex::series(), and may remove the series whose chunks do not
+  // matter. It may list and read their chunks.
+  std::function<Result<void>(std::vector<StoredSeries>&)> choose_series = {};
 };
 
 // Finds what a node holds for a filter: its logs, and on a gateway the series, chunks and gaps of
