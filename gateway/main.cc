@@ -11,6 +11,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/daemon/program.h"
 #include "common/feature/server_copies.h"
+#include "common/ingest/series_cache.h"
 #include "common/inputs/hardware/attach.h"
 #include "common/inputs/sampling/sampler.h"
 #include "common/inputs/sources/token_writes.h"
@@ -128,6 +129,7 @@ Result<void> serve(LogDatabase& database, const daemon::NodeConfig& config, Gate
 
 Result<void> run(daemon::NodeConfig config, GatewayConfig& own, inputs::RunningInputs& running,
                  const std::stop_token& stop) {
+  ingest::SeriesCache::shared().reset(ingest::SeriesCache::kGatewayBytes);
   Setup setup{config.database};
   for (const Feature& feature : own.features) {
     if (feature.prepare) feature.prepare(setup);

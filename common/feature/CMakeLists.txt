@@ -1,3 +1,4 @@
 dunlin_library(feature
   SOURCES appender.cc context.cc
-  DEPS dunlin::node)
+  DEPS dunlin::node
+  PRIVATE_DEPS dunlin::ingest)

@@ -1,11 +1,12 @@
 #include "common/feature/appender.h"
 
 #include <algorithm>
+#include <atomic>
 #include <mutex>
 
-#include "common/core/codec/checksum.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/stream_quota.h"
+#include "common/ingest/series_keys.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
 #include "common/node/quotas.h"
@@ -22,10 +23,15 @@ class SizeEstimate {
     constexpr std::size_t kSeriesSlots = 1 << 16, kRepeatedBytesMax = 1024;
     constexpr std::uint64_t kTimeBytes = 4, kNumberBytes = 8;
     last_texts_.resize(kSeriesSlots);
-    const std::uint64_t stream = xxh64(as_bytes(schema.name));
+    const ingest::SeriesKeys keys(schema, rows);
+    std::vector<std::uint64_t> names;  // 0 for a tag, which the key covers
+    names.reserve(schema.fields.size());
+    for (const Field& field : schema.fields)
+      names.push_back(field.type == FieldType::tag ? 0 : ingest::name_hash(field.name));
     std::uint64_t bytes = rows.size() * kTimeBytes;
     for (std::size_t row = 0; row < rows.size(); ++row) {
-      std::uint64_t series = stream, texts = stream, text_bytes = 0;
+      const std::uint64_t series = keys.series(row);
+      std::uint64_t texts = series, text_bytes = 0;
       for (std::size_t field = 0; field < rows.fields(); ++field) {
         const Cell& cell = rows.cell(row, field);
         if (cell.kind == Cell::Kind::missing) continue;
@@ -33,11 +39,8 @@ class SizeEstimate {
         if (cell.kind != Cell::Kind::text) continue;
         // A sum of hashes does not depend on the order of the fields, which varies between
         // requests.
-        const std::uint64_t hash =
-            xxh64(as_bytes(rows.text(cell)), xxh64(as_bytes(schema.fields[field].name)));
-        if (schema.fields[field].type == FieldType::tag) series += hash;
-        texts += hash;
-        text_bytes += rows.text(cell).size();
+        if (names[field] != 0) texts += ingest::tag_key(names[field], rows.text(cell));
+        text_bytes += cell.text_size;
       }
       const bool repeats = std::exchange(last_texts_[series % kSeriesSlots], texts) == texts;
       if (!repeats || text_bytes > kRepeatedBytesMax) bytes += text_bytes;
@@ -82,6 +85,7 @@ class OwnLog final : public Appender {
     if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
       return {Errc::invalid_argument, "a row has too few or too many values"};
     if (options_.role == Role::gateway) DUNLIN_TRY(await_room());
+    if (on_readings_) ingest::add_series_keys(posted.schema, posted.rows);
     // An append waits for the disk. So only one thread of a server may get stuck here.
     const auto deadline = std::chrono::system_clock::now() + std::chrono::seconds(3);
     const std::unique_lock turn(append_mutex_, deadline);
@@ -160,21 +164,26 @@ class OwnLog final : public Appender {
     }
     const std::size_t count = posted.rows.size();
     if (imports && count == 0) return count;
-    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows),
+    DUNLIN_TRY(node_.append(std::move(posted.schema), std::move(posted.rows),
                             {.provisional = posted.provisional,
                              .import = imports ? posted.import : 0,
-                             .token = posted.token,
+                             .token = std::move(posted.token),
                              .flushes = posted.flushes},
                             stop_));
     return count;
   }
 
   // Waits before it refuses, because a client would have to send its whole request again.
-  Result<void> await_room() const {
+  Result<void> await_room() {
     constexpr int kTries = 400;
+    // Asking the file system costs more than a small batch, and a request may have a hundred.
+    constexpr auto kAdmittedFor = std::chrono::milliseconds(1);
     for (int tries = 1;; ++tries) {
       if (!writable()) return no_room();
+      const auto now = std::chrono::steady_clock::now();
+      if (now < admitted_until_.load()) return {};
       const Result<void> done = node_.disk().admit_client();
+      if (done.ok()) admitted_until_ = now + kAdmittedFor;
       if (done.ok() || done.error().reason != node::kWriteStall || tries == kTries ||
           stop_.stop_requested())
         return done;
@@ -192,6 +201,7 @@ class OwnLog final : public Appender {
   const LogDatabaseOptions& options_;
   const OnPosted on_readings_;
   const std::stop_token stop_;
+  std::atomic<std::chrono::steady_clock::time_point> admitted_until_{};
   std::timed_mutex append_mutex_;
   SizeEstimate size_;  // guarded by append_mutex_
   std::mutex clock_mutex_;

@@ -4,8 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include "common/formats/line_cursor.h"
 #include "common/formats/reading.h"
-#include "common/formats/time_format.h"
 #include "dunlin/result.h"
 
 namespace dunlin::formats {
@@ -31,6 +31,11 @@ namespace dunlin::formats {
 Result<bool> parse_line(std::string_view line, TimeUnit precision, Reading& out,
                         std::uint8_t decimals = 0, std::string_view database = {});
 
+// Parses the bytes before the first unescaped blank of a line into the stream and the tags of
+// `out`. Returns true only if parse_line() gives the same for every line that begins with them and
+// a blank.
+bool parse_series(std::string_view head, std::string_view database, Reading& out);
+
 // The reason of `malformed` if a line ends within a text. The text may go on in the next line.
 inline constexpr const char* kOpenQuote = "open_quote";
 
@@ -40,12 +45,19 @@ class LineProtocolReader {
  public:
   // Gets each reading, or the error of a bad line, with the number of its first line.
   using Take = std::function<void(std::uint64_t line, Result<Reading*> reading)>;
-  LineProtocolReader(TimeUnit precision, std::string database, Take take)
-      : precision_(precision), database_(std::move(database)), take_(std::move(take)) {}
+  // Sees each line first. Returns true if it has taken the line, which then is not parsed.
+  using Shortcut = std::function<bool(std::string_view line, const LineDialect& dialect)>;
+  LineProtocolReader(TimeUnit precision, std::string database, Take take, Shortcut shortcut)
+      : precision_(precision),
+        database_(std::move(database)),
+        take_(std::move(take)),
+        shortcut_(std::move(shortcut)) {}
 
   void feed(std::string_view piece, bool last);
 
  private:
+  static constexpr std::uint8_t kDecimals = 6;
+
   // Parses the first line of `text`, and returns its size; 0 if the line is incomplete.
   std::size_t read(std::string_view text, bool last);
   Result<bool> parse(std::string_view line);
@@ -53,6 +65,7 @@ class LineProtocolReader {
   const TimeUnit precision_;
   const std::string database_;
   const Take take_;
+  const Shortcut shortcut_;
   std::string rest_;
   bool skipping_ = false;  // the rest of a line that is too long
   std::uint64_t line_ = 1;

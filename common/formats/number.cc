@@ -1,7 +1,10 @@
 #include "common/formats/number.h"
 
+#include <bit>
 #include <charconv>
 #include <cmath>
+#include <cstring>
+#include <limits>
 #include <system_error>
 
 #include "common/base/text/text.h"
@@ -14,6 +17,38 @@ template <typename T>
 std::optional<T> parse_with_sign(std::string_view text) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
   return number_from<T>(text);
+}
+
+// Returns the value of eight digits, or nothing if a byte is no digit.
+std::optional<std::uint64_t> eight_digits(const char* bytes) {
+  constexpr std::uint64_t kEach = 0x0101010101010101;
+  std::uint64_t word = 0;
+  std::memcpy(&word, bytes, sizeof word);
+  if constexpr (std::endian::native == std::endian::big) word = std::byteswap(word);
+  word ^= '0' * kEach;
+  if (((word | (word + 0x76 * kEach)) & 0x80 * kEach) != 0) return std::nullopt;
+  // Each step joins neighbouring groups of digits.
+  word = (word * 10 + (word >> 8)) & 0x00ff00ff00ff00ff;
+  word = (word * 100 + (word >> 16)) & 0x0000ffff0000ffff;
+  return (word * 10'000 + (word >> 32)) & 0xffffffff;
+}
+
+// Parses 8 to 19 digits, such as a timestamp, faster than std::from_chars(). Returns nothing for
+// any other text.
+std::optional<std::int64_t> long_digits(std::string_view text) {
+  if (text.size() < 8 || text.size() > 19) return std::nullopt;
+  std::uint64_t value = 0;
+  for (; text.size() >= 8; text.remove_prefix(8)) {
+    const std::optional<std::uint64_t> eight = eight_digits(text.data());
+    if (!eight) return std::nullopt;
+    value = value * 100'000'000 + *eight;
+  }
+  for (const char c : text) {
+    if (c < '0' || c > '9') return std::nullopt;
+    value = value * 10 + static_cast<std::uint64_t>(c - '0');
+  }
+  if (value > std::uint64_t{std::numeric_limits<std::int64_t>::max()}) return std::nullopt;
+  return static_cast<std::int64_t>(value);
 }
 
 constexpr int kDecimalsMax = 18;
@@ -30,6 +65,7 @@ std::optional<std::int64_t> scale_up(std::int64_t value, int n) {
 }  // namespace
 
 std::optional<std::int64_t> parse_integer(std::string_view text) {
+  if (const std::optional<std::int64_t> value = long_digits(text)) return value;
   return parse_with_sign<std::int64_t>(text);
 }
 

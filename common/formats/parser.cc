@@ -28,17 +28,17 @@ auto parsers_of(auto... arguments) {
 
 class LineProtocolParser final : public Parser {
  public:
-  LineProtocolParser(TimeUnit precision, std::uint8_t decimals)
-      : precision_(precision), decimals_(decimals) {}
+  LineProtocolParser(TimeUnit precision, std::uint8_t decimals) : dialect_{precision, decimals} {}
 
   Result<Readings> parse(std::string_view line, const Context&) override {
-    DUNLIN_ASSIGN(const bool found, parse_line(line, precision_, reading_, decimals_));
+    DUNLIN_ASSIGN(const bool found,
+                  parse_line(line, dialect_.precision, reading_, dialect_.decimals));
     return Readings(&reading_, found ? 1 : 0);
   }
+  const LineDialect* line_dialect() const override { return &dialect_; }
 
  private:
-  const TimeUnit precision_;
-  const std::uint8_t decimals_;
+  const LineDialect dialect_;
   Reading reading_;
 };
 

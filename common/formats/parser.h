@@ -10,6 +10,7 @@
 
 namespace dunlin::formats {
 
+struct LineDialect;
 struct WholeFile;
 
 // Turns the lines of one source, such as a file or a connection, into readings. For one thread.
@@ -26,6 +27,8 @@ class Parser {
   // error `config` the source does not fit the settings; after others the next line may follow.
   virtual Result<std::span<Reading>> parse(std::string_view line, const Context& context) = 0;
   virtual bool reads_now() const { return false; }  // whether parse() needs Context::now_us
+  // Returns null unless parse() does nothing but call parse_line() with this dialect.
+  virtual const LineDialect* line_dialect() const { return nullptr; }
   // Call it at the end of the source. Returns an error if the source was incomplete.
   virtual Result<void> finish() { return {}; }
   // Returns, once, the error of earlier lines that the last parse() has given up.

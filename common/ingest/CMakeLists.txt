@@ -1,4 +1,5 @@
 # Makes batches of the readings of inputs and of the HTTP API.
 dunlin_library(ingest
-  SOURCES repeated_hour.cc streams.cc
-  DEPS dunlin::formats dunlin::log)
+  SOURCES known_lines.cc repeated_hour.cc series_cache.cc series_keys.cc streams.cc
+  DEPS dunlin::formats dunlin::log
+  PRIVATE_DEPS dunlin::codec)

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/row_parts.h"
 #include "common/base/time/dated_ahead.h"
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/field_metadata.h"
@@ -11,6 +12,7 @@
 #include "common/core/log/stream_quota.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"
+#include "common/ingest/series_keys.h"
 
 namespace dunlin::ingest {
 
@@ -24,15 +26,9 @@ bool is_point(const Reading& reading) {
   });
 }
 
-// Returns the rows with missing values in further fields.
-Rows widened(const Rows& rows, std::size_t fields) {
-  Rows wide(fields);
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    wide.begin_row(rows.time(row));
-    for (std::size_t i = 0; i < fields; ++i)
-      i < rows.fields() ? wide.add_cell(rows, rows.cell(row, i)) : wide.add_missing();
-  }
-  return wide;
+// Returns about how much memory a batch takes.
+std::size_t bytes_of(const Rows& rows) {
+  return (rows.fields() + 1) * rows.size() * sizeof(Cell) + RowParts::text(rows).size();
 }
 
 }  // namespace
@@ -57,6 +53,7 @@ bool SelfDefiningStreams::fits_in_order(const Stream& stream, const Reading& rea
 // or kNowhere if the value is unusable. The stream itself does not change.
 Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, Changes& changes) {
   positions_.assign(reading.values.size(), kNowhere);
+  if (stream.index.empty()) changes.added.reserve(std::min(reading.values.size(), kFieldsMax));
   std::size_t text_bytes = 0, values = 0, fields = 0;
   for (const bool tags : {true, false}) {
     for (std::size_t i = 0; i < reading.values.size(); ++i) {
@@ -205,8 +202,11 @@ Result<void> SelfDefiningStreams::learn_metadata(Stream& stream, Reading& readin
 }
 
 bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stamp) const {
-  if (!reading.time_us || times_ == Times::believed) return reading.time_us.has_value();
-  const std::int64_t said = *reading.time_us;
+  return reading.time_us && believes(*reading.time_us, stamp);
+}
+
+bool SelfDefiningStreams::believes(std::int64_t said, const Stamp& stamp) const {
+  if (times_ == Times::believed) return true;
   const bool unset = times_ == Times::live ? said < kClockSetAfter : said > 0 && said < kUtcDay;
   return !unset && (!stamp.utc() || said < stamp.time_us + Duration(kDatedAheadMax).count());
 }
@@ -221,14 +221,49 @@ void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const
                                          ", so the reading gets the present time"});
 }
 
+// Each row has a cell for every field, so a wide stream gets short batches.
+bool SelfDefiningStreams::is_full(const Stream& stream) {
+  const std::size_t rows_max = stream.rows.fields() > kFieldsMax ? 32 : kBatchRowsMax;
+  return stream.rows.size() >= rows_max || RowParts::text(stream.rows).size() >= kBatchTextBytesMax;
+}
+
+// Gives an empty batch the room of the last one. Only a few streams get it, which bounds the room
+// that stays unused.
+void SelfDefiningStreams::reserve(Stream& stream) const {
+  constexpr std::size_t kStreamsMax = 8, kCellsMax = 16 << 10;
+  if (pending_.size() > kStreamsMax) return;
+  const std::size_t rows = std::min({stream.last_rows + stream.last_rows / 8 + 1, kBatchRowsMax,
+                                     kCellsMax / stream.rows.fields()});
+  stream.rows.reserve(rows);
+  RowParts::series(stream.rows).reserve(rows);
+  RowParts::text(stream.rows).reserve(stream.last_text_bytes + stream.last_text_bytes / 8);
+}
+
+void SelfDefiningStreams::note_row(Stream& stream, std::uint64_t key, bool has_time,
+                                   const Stamp& stamp) {
+  RowParts::series(stream.rows).push_back(key);
+  if (!has_time) ++stamped_;
+  stream.dated = stream.dated || (has_time && times_ != Times::believed);
+  stream.arrival_us = stamp.time_us;
+  if (!std::exchange(stream.queued, true)) pending_.push_back(&stream);
+}
+
+// Call it when fields of a stream move, go away or become tags.
+void SelfDefiningStreams::forget_positions(Stream& stream) {
+  stream.spellings.clear();
+  std::erase_if(layouts_, [&](const auto& each) { return each.second.stream == &stream; });
+}
+
 // Appends the reading as a row, using the field indexes that place() computed. Fields that the
 // reading lacks get a missing value.
-void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std::int64_t time_us) {
+void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, const Stamp& stamp) {
   slots_.assign(stream.schema.fields.size(), nullptr);
   for (std::size_t i = 0; i < positions_.size(); ++i) {
     if (positions_[i] != kNowhere) slots_[positions_[i]] = &reading.values[i];
   }
-  stream.rows.begin_row(time_us);
+  if (stream.rows.empty()) reserve(stream);
+  stream.rows.begin_row(reading.time_us.value_or(stamp.time_us));
+  std::uint64_t key = 0;
   for (std::size_t i = 0; i < slots_.size(); ++i) {
     const NamedValue* value = slots_[i];
     if (value == nullptr) {
@@ -251,10 +286,13 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std
         break;
       case Cell::Kind::text:
         stream.rows.add_text(value->text);
-        stream.text_bytes += value->text.size();
+        if (const Field& field = stream.schema.fields[i]; field.type == FieldType::tag)
+          key += tag_key(name_hash(field.name), value->text);
         break;
     }
   }
+  if (reading.reached) stream.rows.reached(source_, *reading.reached);
+  note_row(stream, key, reading.time_us.has_value(), stamp);
 }
 
 Result<void> SelfDefiningStreams::check_text(const Reading& reading) {
@@ -274,7 +312,7 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Batc
             "the time reads as " + utc_text(*reading.time_us) +
                 ", so the row is left out; check the time format and the clock of the logger"};
   if (!sink.cleans() && !keeps_) return add_clean(reading, stamp, sink);
-  Reading copy = reading;  // parsers use the fields of their reading again
+  Reading& copy = cleaned_ = reading;  // parsers use the fields of their reading again
   Result<void> added;
   if (!sink.cleans() || sink.clean(copy)) {
     check_time(copy, stamp);  // the deadband must not believe a clock that is not set
@@ -316,6 +354,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
     const bool crowded = is_point(reading) && overflows(stream, reading);
     if (crowded || (is_point(reading) && has_tag_as_field(stream, reading))) {
       DUNLIN_TRY(flush(stream, sink));
+      forget_positions(stream);
       stream = {.schema = {reading.stream, {}},
                 .queued = stream.queued,
                 .sparse = stream.sparse || crowded};
@@ -334,10 +373,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   }
 
   const bool provisional = !reading.time_us && stamp.provisional;
-  // Each row has a cell for every field, so a wide stream gets short batches.
-  const std::size_t rows_max = stream.rows.fields() > kFieldsMax ? 32 : kBatchRowsMax;
-  const bool full = stream.rows.size() >= rows_max || stream.text_bytes >= kBatchTextBytesMax;
-  if ((!changes.empty() && !joins) || full || provisional != stream.provisional) {
+  if ((!changes.empty() && !joins) || is_full(stream) || provisional != stream.provisional) {
     const std::size_t placed_among = stream.schema.fields.size();
     DUNLIN_TRY(flush(stream, sink));
     if (stream.schema.fields.size() < placed_among) {  // the positions have changed
@@ -346,35 +382,31 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
     }
     stream.provisional = provisional;
   }
+  if (!changes.tagged.empty()) forget_positions(stream);
   for (const std::size_t at : changes.tagged) {
     Field& field = stream.schema.fields[at];
     field = {field.name, FieldType::tag};
   }
+  if (stream.schema.fields.empty()) stream.schema.fields.reserve(changes.added.size());
   for (Field& field : changes.added) {
     stream.index.emplace(field.name, stream.schema.fields.size());
     stream.schema.fields.push_back(std::move(field));
   }
-  if (stream.rows.fields() != stream.schema.fields.size()) {
-    stream.rows = widened(stream.rows, stream.schema.fields.size());
-  }
+  widen(stream.rows, stream.schema.fields.size());
 
   const std::size_t width = stream.schema.fields.size();
   DUNLIN_TRY(learn_metadata(stream, reading, sink));
   if (stream.schema.fields.size() < width) return add_clean(reading, stamp, sink);
-  append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
-  if (!reading.time_us) ++stamped_;
-  stream.dated = stream.dated || (reading.time_us && times_ != Times::believed);
-  stream.arrival_us = stamp.time_us;
-  if (reading.reached) stream.rows.reached(source_, *reading.reached);
-  if (!stream.queued) pending_.push_back(&stream);
-  stream.queued = true;
+  append_row(stream, reading, stamp);
   return {};
 }
 
 Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
   if (stream.rows.empty()) return {};
   Rows rows = std::exchange(stream.rows, Rows(stream.schema.fields.size()));
-  stream.text_bytes = 0;
+  stream.last_rows = rows.size();
+  stream.last_text_bytes = RowParts::text(rows).size();
+  series_.release();
   if (times_ == Times::live && !utc_probably_behind()) {
     TimeSpan times;
     for (const UtcMicros time : rows.times()) times.extend({time, time});
@@ -395,6 +427,7 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
     if (unfit.find('1') != unfit.npos)
       defined_ -= std::min(defined_, definition_cost(stream.schema));
     std::size_t at = unfit.find_first_of("01");
+    forget_positions(stream);
     stream.index.clear();
     for (Field& field : std::exchange(stream.schema.fields, {})) {
       if (unfit[at++] == '1') continue;
@@ -414,12 +447,25 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
 Result<void> SelfDefiningStreams::make_room(BatchSink& sink) {
   if (defined_ < kInputDefinitionsMax / 4) return {};
   const Result<void> flushed = flush(sink);
+  layouts_.clear();
   streams_.clear();
   defined_ = 0;
   return flushed;
 }
 
+Result<void> SelfDefiningStreams::flush_large(BatchSink& sink) {
+  constexpr std::size_t kLargeBytes = 64 << 10, kWaitingBytesMax = 128 << 10;
+  series_.release();
+  std::size_t waiting = 0;
+  for (Stream* stream : pending_) {
+    if (bytes_of(stream->rows) >= kLargeBytes) DUNLIN_TRY(flush(*stream, sink));
+    waiting += bytes_of(stream->rows);
+  }
+  return waiting > kWaitingBytesMax ? flush(sink) : Result<void>();
+}
+
 Result<void> SelfDefiningStreams::flush(BatchSink& sink) {
+  series_.release();
   Result<void> result;
   for (Stream* stream : pending_) {
     stream->queued = false;

@@ -3,14 +3,17 @@
 #include <cstddef>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <unordered_map>
 #include <utility>
 #include <vector>
 
+#include "common/formats/line_cursor.h"
 #include "common/formats/reading.h"
 #include "common/ingest/batch_sink.h"
 #include "common/ingest/repeated_hour.h"
+#include "common/ingest/series_cache.h"
 
 namespace dunlin::ingest {
 
@@ -68,6 +71,13 @@ class SelfDefiningStreams {
   // stream is refused.
   Result<void> add(formats::Reading& reading, const Stamp& stamp, BatchSink& sink);
 
+  // Does what formats::parse_line() and add() would do with a line, but several times faster.
+  // Returns false and adds nothing if the line needs them, as for a new field or an error. If the
+  // line has no time and `now` is set, its result replaces `stamp`.
+  bool add_known_line(std::string_view line, const formats::LineDialect& dialect,
+                      const Stamp& stamp, const BatchSink& sink,
+                      const std::function<Stamp()>& now = {});
+
   // Returns whether add() would keep the time that the source has given to a reading.
   bool has_own_time(const formats::Reading& reading, const Stamp& stamp) const;
 
@@ -81,21 +91,38 @@ class SelfDefiningStreams {
   // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
   // it returns is `closed`.
   Result<void> flush(BatchSink& sink);
+  // Like flush(), but lets small batches grow while they take at most 128 KiB together. Call it
+  // instead if more readings follow soon, because each batch has a fixed cost in the log.
+  Result<void> flush_large(BatchSink& sink);
   // Flushes and forgets all streams if they take much of the quota. Only the log's quota then
   // bounds a caller.
   Result<void> make_room(BatchSink& sink);
 
  private:
+  // The name of a field as a line has written it, with its equals sign.
+  struct Spelling {
+    std::string bytes;
+    std::size_t position = 0;
+  };
+
   struct Stream {
     StreamSchema schema;
     std::unordered_map<std::string, std::size_t> index = {};  // field name -> position
+    std::vector<Spelling> spellings = {};  // of the latest lines' fields, in their order
     Rows rows = {};
-    std::size_t text_bytes = 0;
+    std::size_t last_rows = 0, last_text_bytes = 0;  // the size of the last batch
     bool provisional = false;
     bool dated = false;           // a row has the time of its source
     std::int64_t arrival_us = 0;  // of the last row
     bool queued = false;          // whether this stream is in the list of streams to flush
     bool sparse = false;          // it has had more fields than one batch can have
+  };
+
+  // Where the tags of the series with one Series::names_id go.
+  struct Layout {
+    Stream* stream = nullptr;
+    std::vector<std::uint16_t> tags = {};
+    bool is_point = false;
   };
 
   // What a reading changes in the schema of its stream.
@@ -108,6 +135,7 @@ class SelfDefiningStreams {
   static constexpr std::size_t kNowhere = static_cast<std::size_t>(-1);
 
   Result<void> add_clean(formats::Reading& reading, const Stamp& stamp, BatchSink& sink);
+  bool believes(std::int64_t said, const Stamp& stamp) const;
   void check_time(formats::Reading& reading, const Stamp& stamp) const;
   bool fits_in_order(const Stream& stream, const formats::Reading& reading);
   Result<void> place(const Stream& stream, formats::Reading& reading, Changes& changes);
@@ -118,8 +146,18 @@ class SelfDefiningStreams {
                                    Field field);
   Result<void> charge(const Stream& stream, const Changes& changes);
   Result<void> learn_metadata(Stream& stream, formats::Reading& reading, BatchSink& sink);
-  void append_row(Stream& stream, const formats::Reading& reading, std::int64_t time_us);
+  static bool is_full(const Stream& stream);
+  void reserve(Stream& stream) const;
+  void append_row(Stream& stream, const formats::Reading& reading, const Stamp& stamp);
+  void note_row(Stream& stream, std::uint64_t key, bool has_time, const Stamp& stamp);
+  void forget_positions(Stream& stream);
   Result<void> flush(Stream& stream, BatchSink& sink);
+
+  std::size_t position_of(const Stream& stream, std::string_view name, bool is_tag);
+  const Layout* layout_of(const SeriesCache::Series& series);
+  std::size_t take_field_name(Stream& stream, std::size_t n, formats::LineCursor& line);
+  bool take_fields(const Layout& layout, formats::LineCursor& line, formats::TimeUnit precision,
+                   std::span<Cell> cells, std::optional<std::int64_t>& time_us);
 
   const Times times_;
   bool refuses_long_texts_;
@@ -136,6 +174,10 @@ class SelfDefiningStreams {
   std::vector<std::size_t> positions_;
   // For each field of the stream, its value in the current reading.
   std::vector<const formats::NamedValue*> slots_;
+  formats::Reading cleaned_;  // the copy that add() cleans; it keeps its memory
+  SeriesCache::Reader series_;
+  std::unordered_map<std::uint64_t, Layout> layouts_;  // by Series::names_id
+  std::string name_;                                   // the key of a lookup
 };
 
 }  // namespace dunlin::ingest

@@ -129,6 +129,13 @@ void Intake::drop_local_time(Reading& reading) {
   local_time_ = time;
 }
 
+bool Intake::take_known_line(std::string_view line, bool is_fresh) {
+  const formats::LineDialect* const dialect = parser_->line_dialect();
+  if (dialect == nullptr || arrival_ || amend_ || is_new_ || sink_.shows_messages()) return false;
+  return is_fresh ? streams_.add_known_line(line, *dialect, *piece_arrival_, sink_)
+                  : streams_.add_known_line(line, *dialect, *piece_arrival_, sink_, restamp_);
+}
+
 Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& bytes) {
   const auto where = [&] { return number == 0 ? place_ : place_ + ":" + std::to_string(number); };
   const Result<std::string_view> line = decoded_line(decoder_, bytes);
@@ -137,6 +144,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
   // Lines with their own time stamps share one clock reading for each read().
   bool is_fresh = arrival_ || !piece_arrival_ || parser_->reads_now();
   if (is_fresh) piece_arrival_ = arrival_ ? *arrival_ : sink_.now();
+  if (line.ok() && take_known_line(*line, is_fresh)) return {};
   Stamp& stamp = *piece_arrival_;
   const Result<std::span<Reading>> readings =
       line.ok() ? parser_->parse(*line, {stream_, stamp.time_us, file_ ? &*file_ : nullptr})

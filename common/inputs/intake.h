@@ -115,6 +115,8 @@ class Intake {
   void drop_local_time(Reading& reading);
   // Returns a function that takes lines until one fails, and puts that error into `state`.
   LineSplitter::OnLine taker(Result<void>& state);
+  // Returns whether the streams have taken a line of line protocol without a Reading.
+  bool take_known_line(std::string_view line, bool is_fresh);
   // `number` is that of the line, or 0 for a whole message.
   Result<void> take(std::uint64_t number, const Result<std::string_view>& bytes);
 
@@ -126,6 +128,7 @@ class Intake {
   InputSink& sink_;
   std::optional<Stamp> arrival_;
   std::optional<Stamp> piece_arrival_;  // the last clock reading for the present read()
+  const std::function<Stamp()> restamp_ = [this] { return *(piece_arrival_ = sink_.now()); };
   std::optional<WholeFile> file_;
   Tags tags_;
   std::function<void(Reading&)> amend_;

@@ -1,5 +1,5 @@
 // Fuzzes the body of /write. The input is first taken for gzip data. Then it must give the same
-// readings as a whole, in pieces, and compressed.
+// readings as a whole, in pieces, compressed, and without the cache of series.
 #include "common/api/write/posted_body.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/gzip.h"
@@ -28,7 +28,9 @@ void take(ByteView input) {
   std::string damaged = test::gzip(text);
   if (!text.empty()) damaged[input.back() % damaged.size()] ^= text.front();
   for (const std::string& bytes : {text, damaged}) outcome(bytes, true, piece);
+  ingest::SeriesCache::shared().reset(0);
   const std::string whole = outcome(text, false, text.size());
+  ingest::SeriesCache::shared().reset(1024);
   DUNLIN_CHECK(whole == outcome(text, false, piece));
   DUNLIN_CHECK(whole == outcome(test::gzip(text), true, piece));
 }

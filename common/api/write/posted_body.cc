@@ -93,7 +93,10 @@ PostedBody::PostedBody(feature::Appender& appender, Options options, formats::Ti
       format_(!options_.json   ? Format::lines
               : options_.lines ? Format::unknown
                                : Format::json),
-      lines_(unit, options_.database, std::bind_front(&PostedBody::take_line, this)) {
+      lines_(unit, options_.database, std::bind_front(&PostedBody::take_line, this),
+             [this](std::string_view line, const formats::LineDialect& dialect) {
+               return take_known_line(line, dialect);
+             }) {
   if (options_.gzip) gunzip_.emplace();
 }
 
@@ -104,6 +107,7 @@ Result<void> PostedBody::feed(std::string_view piece, bool last) {
           take(text, false);
           return state_.ok();
         });
+    if (!fed.ok()) (void)streams_.flush(*this);  // append() keeps the errors
     // The checksum comes last. A server error makes the client send the right values again.
     if (!fed.ok() && counts_.stored > 0)
       return {Errc::corrupt,
@@ -131,11 +135,12 @@ void PostedBody::take(std::string_view text, bool last) {
     if (format_ == Format::lines) lines_.feed(std::exchange(text_, {}), false);
   }
   if (format_ == Format::lines) {
-    // Where JSON is accepted too, the lines are an import and not the readings of a live sensor.
     unchecked_ += text.size();
-    if (options_.json && unchecked_ >= kRoomCheckBytes) {
+    if (unchecked_ >= kRoomCheckBytes) {
       unchecked_ = 0;
-      state_ = appender_.check_room();
+      (void)streams_.flush(*this);  // a rare stream must not wait for the end of an endless body
+      // Where JSON is accepted too, the lines are an import and not the readings of a live sensor.
+      if (options_.json && state_.ok()) state_ = appender_.check_room();
     }
     lines_.feed(text, last);
   } else if (text_.size() + text.size() > kJsonBytesMax) {
@@ -146,7 +151,8 @@ void PostedBody::take(std::string_view text, bool last) {
       if (const Result<void> taken = take_json(); state_.ok()) state_ = taken;
     }
   }
-  if (state_.ok()) (void)streams_.flush(*this);  // append() keeps the errors
+  // append() keeps the errors.
+  if (state_.ok()) (void)(last ? streams_.flush(*this) : streams_.flush_large(*this));
 }
 
 void PostedBody::take_all_or_none() {
@@ -164,9 +170,19 @@ void PostedBody::take_all_or_none() {
       .refused = trial->counts_.refused, .errors = trial->counts_.errors, .refused_all = true};
 }
 
-void PostedBody::take_line(std::uint64_t line, Result<formats::Reading*> reading) {
+// Returns whether the request may go on.
+bool PostedBody::begin_line() {
   if (state_.ok() && RequestBudget::exhausted()) state_ = RequestBudget::outcome();
-  if (!state_.ok()) return;
+  if (state_.ok()) (void)streams_.make_room(*this);  // append() keeps the errors
+  return state_.ok();
+}
+
+bool PostedBody::take_known_line(std::string_view line, const formats::LineDialect& dialect) {
+  return factor_ == 1 && begin_line() && streams_.add_known_line(line, dialect, stamp_, *this);
+}
+
+void PostedBody::take_line(std::uint64_t line, Result<formats::Reading*> reading) {
+  if (!begin_line()) return;
   if (!reading.ok()) return refuse(line, reading.error().context);
   if (std::optional<std::int64_t>& time = (*reading)->time_us; time && factor_ > 1) {
     const Result<std::int64_t> scaled =
@@ -174,7 +190,6 @@ void PostedBody::take_line(std::uint64_t line, Result<formats::Reading*> reading
     if (!scaled.ok()) return refuse(line, scaled.error().context);
     time = *scaled;
   }
-  (void)streams_.make_room(*this);  // append() keeps the errors
   add(line, **reading);
 }
 

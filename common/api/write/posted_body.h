@@ -51,7 +51,8 @@ class PostedBody final : private ingest::BatchSink {
   static Result<std::shared_ptr<PostedBody>> open(feature::Appender& appender, Options options);
 
   // Returns an error that concerns the whole body, such as `storage_full`. Do not go on after it.
-  // Earlier readings may be stored. The caller must flush the appender.
+  // Earlier readings may be stored, and all are only after the `last` piece. The caller must flush
+  // the appender.
   Result<void> feed(std::string_view piece, bool last);
   const Counts& counts() const { return counts_; }
   bool is_import() const { return options_.import != 0; }
@@ -64,6 +65,8 @@ class PostedBody final : private ingest::BatchSink {
              std::int64_t factor);
   void take(std::string_view text, bool last);
   void take_all_or_none();
+  bool take_known_line(std::string_view line, const formats::LineDialect& dialect);
+  bool begin_line();
   void take_line(std::uint64_t line, Result<formats::Reading*> reading);
   void add(std::uint64_t line, formats::Reading& reading);
   Result<void> take_json();
@@ -88,7 +91,7 @@ class PostedBody final : private ingest::BatchSink {
   formats::LineProtocolReader lines_;
   ingest::SelfDefiningStreams streams_{ingest::SelfDefiningStreams::Times::believed};
   static constexpr std::size_t kRoomCheckBytes = 1 << 20;
-  std::size_t unchecked_ = kRoomCheckBytes;  // bytes since Appender::check_room()
+  std::size_t unchecked_ = kRoomCheckBytes;  // bytes since all batches were flushed
   std::map<Hash, std::uint32_t> copies_;     // counts the recent readings, for `skip_known`
   Counts counts_;
   Result<void> state_;

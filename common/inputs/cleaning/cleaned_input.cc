@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "common/formats/field_spec.h"
+#include "common/ingest/series_keys.h"
 
 namespace dunlin::inputs {
 
@@ -58,17 +59,17 @@ class CleaningSink final : public InputSink {
   Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override {
     if (tags_.empty()) return noted(sink_.append(schema, std::move(rows), provisional));
     const StreamSchema wider = widened(schema);
-    return noted(sink_.append(wider, tagged(wider, rows), provisional));
+    return noted(sink_.append(wider, tagged(wider, std::move(rows)), provisional));
   }
   Result<void> append_new(const StreamSchema& schema, Rows rows) override {
     if (tags_.empty()) return noted(sink_.append_new(schema, std::move(rows)));
     const StreamSchema wider = widened(schema);
-    return noted(sink_.append_new(wider, tagged(wider, rows)));
+    return noted(sink_.append_new(wider, tagged(wider, std::move(rows))));
   }
   Result<void> append_dated(const StreamSchema& schema, Rows rows) override {
     if (tags_.empty()) return noted(sink_.append_dated(schema, std::move(rows)));
     const StreamSchema wider = widened(schema);
-    return noted(sink_.append_dated(wider, tagged(wider, rows)));
+    return noted(sink_.append_dated(wider, tagged(wider, std::move(rows))));
   }
 
   Stamp now() override { return sink_.now(); }
@@ -118,24 +119,17 @@ class CleaningSink final : public InputSink {
     return schema;
   }
 
-  Rows tagged(const StreamSchema& wider, const Rows& rows) const {
-    std::vector<std::string_view> fixed;
-    for (const Field& field : wider.fields) fixed.push_back(tag_value(tags_, field.name));
-    Rows out(fixed.size());
-    out.reserve(rows.size());
-    for (std::size_t row = 0; row < rows.size(); ++row) {
-      out.begin_row(rows.time(row));
-      for (std::size_t i = 0; i < fixed.size(); ++i) {
-        const Cell own = i < rows.fields() ? rows.cell(row, i) : Cell();
-        if (!fixed[i].empty() && own.text_size == 0) {
-          out.add_text(fixed[i]);
-        } else {
-          out.add_cell(rows, own);
-        }
+  Rows tagged(const StreamSchema& wider, Rows rows) const {
+    widen(rows, wider.fields.size());
+    for (std::size_t i = 0; i < rows.fields(); ++i) {
+      const std::string_view fixed = tag_value(tags_, wider.fields[i].name);
+      if (fixed.empty()) continue;
+      const std::uint64_t name = name_hash(wider.fields[i].name);
+      for (std::size_t row = 0; row < rows.size(); ++row) {
+        if (rows.cell(row, i).text_size == 0) add_tag(rows, row, i, name, fixed);
       }
-      if (!rows.source().empty()) out.reached(rows.source(), rows.reached(row));
     }
-    return out;
+    return rows;
   }
 
   InputSink& sink_;

@@ -94,16 +94,13 @@ std::optional<StreamSchema> Forecasts::mark(const StreamSchema& schema, Rows& ro
 
   const std::vector<bool> is_event =
       polls_documents_ ? rows_that_share_a_time(hashes, rows) : std::vector<bool>();
-  Rows marked(rows.fields() + 1);
+  std::vector<std::size_t> points;
   for (std::size_t row = 0; row < rows.size(); ++row) {
-    marked.begin_row(rows.time(row));
-    for (std::size_t i = 0; i < rows.fields(); ++i) marked.add_cell(rows, rows.cell(row, i));
     const SeriesRows& series = by_series[hashes.series(row)];
-    const bool is_point = series.is_forecast || (series.is_list && !is_event[row]);
-    is_point ? marked.add_integer(0) : marked.add_missing();
-    if (!rows.source().empty()) marked.reached(rows.source(), rows.reached(row));
+    if (series.is_forecast || (series.is_list && !is_event[row])) points.push_back(row);
   }
-  rows = std::move(marked);
+  ingest::widen(rows, rows.fields() + 1);
+  for (const std::size_t row : points) rows.set_integer(row, rows.fields() - 1, 0);
   StreamSchema wider = schema;
   wider.fields.push_back({std::string(kNanosField), FieldType::int64});
   return wider;

@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "common/core/log/points.h"
 #include "common/inputs/sampling/forecasts.h"
 #include "common/inputs/sampling/row_hashes.h"
 #include "common/node/new_rows.h"
@@ -51,7 +52,7 @@ Repeats::Plan Repeats::plan(const StreamSchema& schema, Rows& rows, bool compare
   if (defines_points(schema) && !polls_) return {compares_all};
   if (series_.size() > kRepeatSeriesMax) series_.clear();
   batch_ += 1;
-  const RowHashes hashes(schema, rows);
+  const RowHashes hashes(schema, rows, kNanosField);
   std::vector<std::uint32_t> exempt(rows.size()), passes(rows.size());
   bool steps_back = false, has_forecast = false;
   for (std::size_t row = 0; row < rows.size(); ++row) {

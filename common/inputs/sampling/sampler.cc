@@ -17,7 +17,7 @@
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
-#include "common/core/log/tags.h"
+#include "common/ingest/series_keys.h"
 #include "common/ingest/streams.h"
 #include "common/inputs/sampling/backlogs.h"
 #include "common/inputs/sampling/delivered_inputs.h"
@@ -259,6 +259,7 @@ class Sampler::Runner final : public InputSink {
  private:
   void run();
   std::optional<StreamSchema> separate(const StreamSchema& schema, Rows& rows) {
+    add_series_keys(schema, rows);
     return joins_sources_ ? std::nullopt : books_->owners.separate(number_, schema, rows);
   }
   Result<void> append_all(const StreamSchema& schema, const Rows& rows, bool provisional);
@@ -389,11 +390,13 @@ Result<void> Sampler::Runner::note_backlog(LogDatabase& database, node::Node& no
                                            const StreamSchema& schema, const Rows& rows,
                                            bool provisional) {
   if (rows.source().empty() || (provisional && !behind())) return {};
+  const auto tag = std::ranges::find(schema.fields, kDatabaseTag, &Field::name);
+  const auto at = static_cast<std::size_t>(tag - schema.fields.begin());
+  const bool has_points = tag != schema.fields.end() && tag->type == FieldType::tag;
   TimeSpan times;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     // Points replace their copies.
-    if (!is_forecast(schema, rows, row) &&
-        tag_value(tags_of(schema.fields, rows, row), kDatabaseTag).empty())
+    if (!is_forecast(schema, rows, row) && !(has_points && rows.cell(row, at).text_size > 0))
       times.extend({rows.time(row), rows.time(row)});
   }
   if (times.empty()) return {};

@@ -4,8 +4,8 @@
 #include <set>
 
 #include "common/base/problems/problem_table.h"
-#include "common/base/random.h"
 #include "common/fleet/silent_sensors.h"
+#include "common/ingest/series_keys.h"
 #include "common/rules/alert_state.h"
 
 namespace dunlin::inputs {
@@ -18,24 +18,16 @@ constexpr std::size_t kSilentNamedMax = 16;  // a report has no room for more
 }  // namespace
 
 void SilentSeries::take(const StreamSchema& schema, const Rows& rows, Instant now) {
-  const std::hash<std::string_view> hash;
-  std::vector<std::pair<std::size_t, std::uint64_t>> tags;  // column, and the hash of its name
-  for (std::size_t i = 0; i < schema.fields.size(); ++i) {
-    if (schema.fields[i].type == FieldType::tag) tags.emplace_back(i, hash(schema.fields[i].name));
-  }
-  if (tags.empty() || !rows.complete() || rows.fields() != schema.fields.size()) return;
-  const std::uint64_t stream = hash(schema.name);
+  if (std::ranges::count(schema.fields, FieldType::tag, &Field::type) == 0 || !rows.complete() ||
+      rows.fields() != schema.fields.size())
+    return;
+  const ingest::SeriesKeys keys(schema, rows);
   const std::lock_guard lock(mutex_);
   for (std::size_t row = 0; row < rows.size(); ++row) {
-    std::uint64_t id = stream;  // a sum, so that the order of the columns does not matter
-    for (const auto& [column, name] : tags) {
-      const Cell& cell = rows.cell(row, column);
-      if (cell.kind == Cell::Kind::text && cell.text_size > 0)
-        id += Random(3 * name + hash(rows.text(cell))).next();
-    }
+    const std::uint64_t id = keys.series(row);
     if (const auto known = all_.find(id); known != all_.end()) {
       known->second.last = now;
-    } else if (id != stream && !full_) {
+    } else if (keys.has_tags(row) && !full_) {
       Series series{schema.name, tags_json(tags_of(schema.fields, rows, row)), now, now};
       if (series.tags.size() > rules::kSeriesKeyBytesMax) continue;
       full_ = bytes_ + series.bytes() > kSilenceBytesMax;

@@ -13,6 +13,7 @@
 #include "common/formats/text.h"
 #include "common/ingest/streams.h"
 #include "common/inputs/cleaning/recent_messages.h"
+#include "common/inputs/sampling/row_hashes.h"
 #include "common/inputs/sources/stable_hash.h"
 #include "common/rules/detector.h"
 #include "common/security/private_file.h"
@@ -22,6 +23,7 @@ namespace dunlin::inputs {
 namespace {
 
 constexpr std::size_t kClaimsMax = 4096;  // for each input
+constexpr std::size_t kSettledMax = 4096;
 constexpr std::ptrdiff_t kRemovedInputsMax = 32;
 constexpr std::size_t kSensorTagsMax = 8;  // is_other_sensor() tries all their subsets
 constexpr Duration kTokenLeadMax = std::chrono::minutes(1);
@@ -194,6 +196,7 @@ void SeriesOwners::recognise(std::vector<ConfiguredInput>& all, const std::strin
       if (known->streams.empty()) known->streams = {input.stream};
     }
     forget_removed_inputs();
+    settled_.clear();
     ready_ = true;
   }
   became_ready_.notify_all();
@@ -206,6 +209,8 @@ void SeriesOwners::claim(std::uint64_t key, Known& input, std::size_t spare) {
   if (Known* const former = find(owner)) --former->claims;
   owner = input.number;
   ++input.claims;
+  ++claims_;
+  if (!settled_.empty()) settled_.clear();
   changed_ = true;
 }
 
@@ -235,21 +240,40 @@ std::optional<StreamSchema> SeriesOwners::separate(std::uint32_t number, const S
   const std::lock_guard lock(mutex_);
   Known* const input = find(number);
   if (input == nullptr) return std::nullopt;
-  std::optional<StreamSchema> wider = displace(*input, schema, rows);
-  guard_rows(*input, wider ? *wider : schema, rows);
+  const std::uint64_t claims_before = claims_;
+  const std::vector<OpenRow> unsettled = displace(*input, schema, rows);
+  std::optional<StreamSchema> wider;
+  if (std::ranges::any_of(unsettled, &OpenRow::displaced)) {
+    std::string name = "source";
+    while (std::ranges::count(schema.fields, name, &Field::name) > 0) name.insert(0, "input_");
+    wider.emplace(schema).fields.push_back({name, FieldType::tag});
+    widen(rows, rows.fields() + 1);
+    for (const OpenRow& each : unsettled) {
+      if (each.displaced) add_tag(rows, each.row, rows.fields() - 1, name_hash(name), input->tag);
+    }
+  }
+  guard_rows(*input, wider ? *wider : schema, rows, unsettled);
+  if (claims_ != claims_before) return wider;
+  // A full set stays as it is. If it began anew, a cycle of many series would never find one.
+  for (const OpenRow& each : unsettled) {
+    if (!each.displaced && settled_.size() < kSettledMax) settled_.insert(each.hash);
+  }
   return wider;
 }
 
-std::optional<StreamSchema> SeriesOwners::displace(Known& input, const StreamSchema& schema,
-                                                   Rows& rows) {
-  std::vector<bool> displaced(rows.size());
+std::vector<SeriesOwners::OpenRow> SeriesOwners::displace(Known& input, const StreamSchema& schema,
+                                                          const Rows& rows) {
+  const RowHashes hashes(schema, rows);
+  std::vector<OpenRow> unsettled;
   std::vector<bool> checked;  // the fields that the rows of `series` have had so far
   std::vector<std::uint64_t> keys;
   std::uint64_t series = 0;
-  bool any = false;
   for (std::size_t row = 0; row < rows.size(); ++row) {
+    const std::uint64_t hash = hashes.series_and_fields(row) + input.number;
+    if (settled_.contains(hash)) continue;
     const std::uint64_t own = series_of_row(schema, rows, row);
-    const bool goes_on = std::exchange(series, own) == own && row > 0;
+    const bool goes_on =
+        std::exchange(series, own) == own && !unsettled.empty() && unsettled.back().row + 1 == row;
     if (!goes_on) checked.assign(rows.fields(), false);
     keys.clear();
     for (std::size_t i = 0; i < rows.fields(); ++i) {
@@ -259,25 +283,11 @@ std::optional<StreamSchema> SeriesOwners::displace(Known& input, const StreamSch
       checked[i] = true;
       keys.push_back(field_claim(schema.fields[i], series));
     }
-    displaced[row] = goes_on && keys.empty() ? bool(displaced[row - 1])
-                                             : is_displaced(input, schema.name, series, keys);
-    any = any || displaced[row];
+    const bool displaced = goes_on && keys.empty() ? unsettled.back().displaced
+                                                   : is_displaced(input, schema.name, series, keys);
+    unsettled.push_back({row, hash, displaced});
   }
-  if (!any) return std::nullopt;
-
-  StreamSchema wider = schema;
-  Rows tagged(rows.fields() + 1);
-  std::string name = "source";
-  while (std::ranges::count(schema.fields, name, &Field::name) > 0) name.insert(0, "input_");
-  wider.fields.push_back({name, FieldType::tag});
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    tagged.begin_row(rows.time(row));
-    for (std::size_t i = 0; i < rows.fields(); ++i) tagged.add_cell(rows, rows.cell(row, i));
-    displaced[row] ? tagged.add_text(input.tag) : tagged.add_missing();
-    if (!rows.source().empty()) tagged.reached(rows.source(), rows.reached(row));
-  }
-  rows = std::move(tagged);
-  return wider;
+  return unsettled;
 }
 
 SeriesOwners::Known* SeriesOwners::guard_of(std::uint64_t key) {
@@ -290,7 +300,8 @@ void SeriesOwners::guard(Known& input, std::uint64_t key, std::size_t spare) {
   if (guard_of(key) == nullptr) claim(key, input, spare);
 }
 
-void SeriesOwners::guard_rows(Known& input, const StreamSchema& schema, const Rows& rows) {
+void SeriesOwners::guard_rows(Known& input, const StreamSchema& schema, const Rows& rows,
+                              const std::vector<OpenRow>& unsettled) {
   if (!input.guarded || rows.empty()) return;
   guard(input, stream_claim(schema.name), kClaimsMax);
   guard(input, delivery_claim(input.number));
@@ -298,8 +309,10 @@ void SeriesOwners::guard_rows(Known& input, const StreamSchema& schema, const Ro
     guard(input, field.type == FieldType::tag ? tag_claim(schema, field)
                                               : subject_claim(schema.name + "." + field.name));
   }
+  if (input.claims >= kClaimsMax) return;  // no series below could be claimed
   std::uint64_t last = 0;
-  for (std::size_t row = 0; row < rows.size(); ++row) {
+  for (const OpenRow& each : unsettled) {
+    const std::size_t row = each.row;
     const std::uint64_t series = series_of_row(schema, rows, row);
     if (std::exchange(last, series) == series) continue;
     guard(input, series_claim(series));
@@ -383,6 +396,7 @@ Result<void> SeriesOwners::admit(const TokenWrite& write,
   std::unique_lock lock(mutex_);
   if (!became_ready_.wait_for(lock, kRecognisedWithin, [this] { return ready_; }))
     return Error{Errc::backpressure, "the inputs have not started yet; try again", "busy"};
+  if (std::ranges::none_of(known_, &Known::guarded)) return {};
   if (const Known* const owner = guard_of_namesake(schema))
     return refusal_of_token(schema, owner->id);
   if (guard_of_stream(schema.name) == nullptr) return {};

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "common/inputs/input.h"
@@ -57,6 +58,12 @@ class SeriesOwners {
     bool awaits_tagged = false;  // it has no sensor yet, and tags will tell its sensors apart
   };
 
+  struct OpenRow {
+    std::size_t row = 0;
+    std::uint64_t hash = 0;  // for `settled_`
+    bool displaced = false;
+  };
+
   void open(const std::string& data_dir);
   Known* find(std::uint32_t number);
   void match(std::vector<ConfiguredInput>& all);
@@ -65,8 +72,10 @@ class SeriesOwners {
   void claim(std::uint64_t key, Known& input, std::size_t spare = 0);
   Known* guard_of(std::uint64_t key);  // returns the key's owner, if that is guarded
   void guard(Known& input, std::uint64_t key, std::size_t spare = 0);
-  void guard_rows(Known& input, const StreamSchema& schema, const Rows& rows);
-  std::optional<StreamSchema> displace(Known& input, const StreamSchema& schema, Rows& rows);
+  void guard_rows(Known& input, const StreamSchema& schema, const Rows& rows,
+                  const std::vector<OpenRow>& unsettled);
+  // Returns the rows that are not settled, and decides which of them need the tag `source`.
+  std::vector<OpenRow> displace(Known& input, const StreamSchema& schema, const Rows& rows);
   Known* guard_of_stream(const std::string& stream);
   const Known* guard_of_namesake(const StreamSchema& schema);
   const Known* guard_of_field(const StreamSchema& schema, const Rows& rows, std::size_t row);
@@ -84,6 +93,10 @@ class SeriesOwners {
   // The numbers of inputs, by a hash of series and field. A hash of series and input says that this
   // input has left the series. Further hashes tell admit() the streams, names and series of inputs.
   std::unordered_map<std::uint64_t, std::uint32_t> owners_;
+  // Hashes of input, series and fields for which separate() has had nothing to do since the last
+  // claim or configuration. They spare most rows the hashes of `owners_`. At most 4,096.
+  std::unordered_set<std::uint64_t> settled_;
+  std::uint64_t claims_ = 0;  // counts all claims
   bool changed_ = false;
 };
 

@@ -8,6 +8,7 @@
 
 #include <cerrno>
 #include <cstring>
+#include <utility>
 
 #include "common/base/os/files.h"
 #include "common/base/os/stop_event.h"
@@ -76,9 +77,12 @@ class UnixSocketInput final : public Input {
     streams_ = std::make_unique<SelfDefiningStreams>();
     const StopEvent event(stop);
     Result<void> state;
+    // While clients have more to send than one read takes, small batches wait for some rounds.
+    constexpr int kBusyRoundsMax = 16;
+    int busy_rounds = 0;
     while (state.ok() && !stop.stop_requested()) {
       std::vector<pollfd> waits = {{event.fd(), POLLIN, 0}, {listener.get(), POLLIN, 0}};
-      int wait_ms = event.timeout_ms();
+      int wait_ms = busy_rounds > 0 ? 0 : event.timeout_ms();
       for (const Client& client : clients_) {
         waits.push_back({client.socket.get(), POLLIN, 0});
         wait_ms = client.intake->limit_wait(wait_ms);
@@ -94,9 +98,11 @@ class UnixSocketInput final : public Input {
         if (state.ok() && waits[i + 2].revents != 0) state = serve(clients_[i]);
       }
       std::erase_if(clients_, [](const Client& client) { return client.socket.get() < 0; });
-      if (state.ok()) state = streams_->flush(sink);
+      busy_rounds = std::exchange(has_more_, false) ? (busy_rounds + 1) % kBusyRoundsMax : 0;
+      if (state.ok()) state = busy_rounds > 0 ? streams_->flush_large(sink) : streams_->flush(sink);
       if (waits[1].revents != 0) accept_client(listener.get(), sink, stop);
     }
+    if (const Result<void> flushed = streams_->flush(sink); state.ok()) state = flushed;
     clients_.clear();
     unlink(options_.path.c_str());
     return unless_closed(state);
@@ -134,6 +140,7 @@ class UnixSocketInput final : public Input {
   // Reads once from a client, so that no client starves the others.
   Result<void> serve(Client& client) {
     const ssize_t n = read(client.socket.get(), buffer_.data(), buffer_.size());
+    has_more_ = has_more_ || std::cmp_equal(n, buffer_.size());
     if (n > 0) return client.intake->feed({buffer_.data(), static_cast<std::size_t>(n)});
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) return {};
     client.socket.reset();
@@ -144,6 +151,7 @@ class UnixSocketInput final : public Input {
   std::unique_ptr<SelfDefiningStreams> streams_;  // all clients share them
   std::vector<Client> clients_;
   std::uint64_t clients_seen_ = 0;
+  bool has_more_ = false;  // a read of this round has filled the buffer
   std::string buffer_ = std::string(kLineBytesMax, '\0');
 };
 

@@ -91,5 +91,19 @@ TEST(Number, RefusesNonFiniteRealsAndTrailingText) {
   EXPECT_FALSE(parse_integer("5.0"));
 }
 
+TEST(Number, LongIntegersAreExactAndHaveOnlyDigits) {
+  const std::string digits = "9081726354453627180";
+  for (std::size_t size = 1; size <= digits.size(); ++size) {
+    const std::string text = digits.substr(0, size);
+    EXPECT_EQ(parse_integer(text), std::stoll(text));
+    for (std::size_t at = 0; at < size; ++at) {
+      for (const char other : {'/', ':', ' ', '\xb5', '\xff'})
+        EXPECT_FALSE(parse_integer(std::string(text).replace(at, 1, 1, other))) << text << at;
+    }
+  }
+  EXPECT_EQ(parse_integer("9223372036854775807"), INT64_MAX);
+  EXPECT_FALSE(parse_integer("9223372036854775808"));
+}
+
 }  // namespace
 }  // namespace dunlin::formats

@@ -4,6 +4,7 @@
 
 #include "tests/support/gzip.h"
 #include "tests/support/listing_appender.h"
+#include "tests/support/random_lines.h"
 
 namespace dunlin::api {
 namespace {
@@ -97,6 +98,65 @@ TEST(PostedBody, TheNewFieldsOfOneBodyShareADefinition) {
   ASSERT_TRUE(body->feed(text, true).ok());
   EXPECT_EQ(body->counts().stored, 750U);
   EXPECT_EQ(appender.batches, 3);
+}
+
+TEST(PostedBody, SmallBatchesGrowOverThePiecesOfABodyWithinBounds) {
+  test::ListingAppender appender;
+  const auto body = *PostedBody::open(appender, kWrite);
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(body->feed("rare v=1 1000\n", false).ok());
+  EXPECT_EQ(appender.batches, 0);
+  std::string busy, scattered;
+  for (int i = 0; i < 5000; ++i) busy += "busy v=1 1000000000\n";
+  for (int i = 0; i < 11; ++i) ASSERT_TRUE(body->feed(busy, false).ok());
+  EXPECT_THAT(appender.streams["rare"], StartsWith("rare@1")) << "after 1 MiB";
+  for (int i = 0; i < 5000; ++i) scattered += "m" + std::to_string(i % 100) + " v=1 1000\n";
+  ASSERT_TRUE(body->feed(scattered, false).ok());
+  EXPECT_THAT(appender.streams["m0"], StartsWith("m0@1")) << "beyond 128 KiB";
+}
+
+// Describes all batches and answers of some random requests.
+std::vector<std::string> random_requests(std::uint64_t seed, std::size_t cache_bytes) {
+  struct Recorder final : feature::Appender {
+    Now now() override { return {1'800'000'000'000'000, provisional}; }
+    Result<void> check_tags(const feature::PostedReadings&) override { return {}; }
+    Result<void> check_room() override { return {}; }
+    Result<void> flush() override { return {}; }
+    Result<std::size_t> append(feature::PostedReadings posted) override {
+      said.push_back(posted.token +
+                     test::batch_text(posted.schema, posted.rows, posted.provisional));
+      if (posted.token == "guest" && posted.schema.name == "air")
+        return {Errc::invalid_argument, "not for this token"};
+      return posted.rows.size();
+    }
+    bool provisional = false;
+    std::vector<std::string> said;
+  } appender;
+  const test::CacheBound bound(cache_bytes);
+  test::RandomLines lines(seed);
+  for (int request = 0; request < 8; ++request) {
+    appender.provisional = lines.one_in(4);
+    const auto body = *PostedBody::open(appender, {.database = lines.pick({"", "d", "d", "e"}),
+                                                   .precision = lines.pick({"", "ns", "s", "m"}),
+                                                   .all_or_none = lines.one_in(10),
+                                                   .token = lines.pick({"", "owner", "guest"})});
+    const std::string text = lines.text(150);
+    const std::size_t cut = text.size() / 3;
+    EXPECT_TRUE(body->feed(text.substr(0, cut), false).ok());
+    EXPECT_TRUE(body->feed(text.substr(cut), true).ok());
+    const PostedBody::Counts& counts = body->counts();
+    appender.said.push_back(std::to_string(counts.stored) + " " + std::to_string(counts.refused));
+    for (const auto& [line, error] : counts.errors)
+      appender.said.push_back(std::to_string(line) + ": " + error);
+  }
+  return appender.said;
+}
+
+TEST(PostedBody, TheCacheOfSeriesChangesNoBatchAndNoAnswer) {
+  for (std::uint64_t seed = 1; seed <= 30; ++seed) {
+    const std::vector<std::string> without = random_requests(seed, 0);
+    for (const std::size_t bytes : {400U, 1U << 20})
+      ASSERT_THAT(random_requests(seed, bytes), testing::ElementsAreArray(without)) << seed;
+  }
 }
 
 TEST(PostedBody, RefusesJsonThatWouldTakeTheStackOrMuchTime) {

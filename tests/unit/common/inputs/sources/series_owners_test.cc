@@ -87,6 +87,16 @@ TEST_F(SeriesOwnersTest, TheFirstMeterKeepsItsSeries) {
   EXPECT_EQ(store(1), "source=shed");
 }
 
+TEST_F(SeriesOwnersTest, ASettledSeriesStillMeetsOtherInputsAndNewFields) {
+  start(poller("a") + poller("b"), 2);
+  EXPECT_EQ(store(1, "energy"), "");
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(store(0), "");
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(store(1), "source=http_poller-2");
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(store(0), "");
+  EXPECT_EQ(store(0, "energy"), "source=http_poller");
+  EXPECT_EQ(store(0), "source=http_poller");
+}
+
 TEST_F(SeriesOwnersTest, AMeterOfTheLastReleaseKeepsItsSeriesWhileItSleeps) {
   start(poller("a", "id = 'roof'") + poller("b", "id = 'shed'"), 1);
   EXPECT_EQ(store(1), "source=shed");
