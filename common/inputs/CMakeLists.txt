@@ -34,18 +34,30 @@ endforeach()
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/common/inputs/presets.inc
   CONTENT "@presets@" @ONLY)
 
+set(public dunlin::ingest dunlin::daemon dunlin::expression dunlin::fleet Threads::Threads)
+set(private dunlin::http dunlin::update dunlin_re2 OpenSSL::SSL nlohmann_json::nlohmann_json)
+
+# The sources that each reading passes through are optimised for speed, and these others for size.
+add_library(dunlin_input_drivers OBJECT
+  schedule.cc waiter.cc
+  hardware/attach.cc hardware/chips.cc hardware/machine.cc hardware/sensors.cc hardware/serial_port.cc
+  hardware/sysfs.cc
+  settings/logins.cc settings/presets.cc settings/registry.cc settings/settings_check.cc
+  sources/file_sources.cc sources/senders.cc
+  trial/answers.cc trial/reading_text.cc trial/trial.cc
+  ${drivers})
+target_link_libraries(dunlin_input_drivers PRIVATE dunlin_options ${public} ${private})
+dunlin_use_precompiled(features dunlin_input_drivers)
+dunlin_small(input_drivers)
+
 dunlin_library(inputs
   SOURCES
-    hand_over.cc intake.cc schedule.cc waiter.cc
+    hand_over.cc intake.cc
     cleaning/cleaned_input.cc cleaning/deadband.cc cleaning/field_map.cc cleaning/name_pattern.cc
     cleaning/reading_filter.cc cleaning/recent_messages.cc cleaning/steps.cc cleaning/unit_conversion.cc
-    hardware/attach.cc hardware/chips.cc hardware/machine.cc hardware/sensors.cc hardware/serial_port.cc
-    hardware/sysfs.cc
     sampling/backlogs.cc sampling/database_gate.cc sampling/delivered_inputs.cc sampling/forecasts.cc
     sampling/repeats.cc sampling/sampler.cc sampling/silent_series.cc
-    settings/logins.cc settings/presets.cc settings/registry.cc settings/settings_check.cc
-    sources/file_sources.cc sources/senders.cc sources/series_owners.cc sources/token_writes.cc
-    trial/answers.cc trial/reading_text.cc trial/trial.cc
-    ${drivers}
-  DEPS dunlin::ingest dunlin::daemon dunlin::expression dunlin::fleet Threads::Threads
-  PRIVATE_DEPS dunlin::http dunlin::update dunlin_re2 OpenSSL::SSL nlohmann_json::nlohmann_json)
+    sources/series_owners.cc sources/token_writes.cc
+    $<TARGET_OBJECTS:dunlin_input_drivers>
+  DEPS ${public}
+  PRIVATE_DEPS ${private})
