@@ -196,6 +196,15 @@ bool parse_series(std::string_view head, std::string_view database, Reading& out
 }
 
 void LineProtocolReader::feed(std::string_view piece, bool last) {
+  // Complete the line that has begun first, so that the others need no copy.
+  if (const std::size_t end = rest_.empty() ? piece.npos : piece.find('\n'); end != piece.npos) {
+    read_lines(piece.substr(0, end + 1), false);
+    piece.remove_prefix(end + 1);
+  }
+  read_lines(piece, last);
+}
+
+void LineProtocolReader::read_lines(std::string_view piece, bool last) {
   if (skipping_) {
     const std::size_t end = piece.find('\n');
     if (end == std::string_view::npos) return;

@@ -58,6 +58,7 @@ class LineProtocolReader {
  private:
   static constexpr std::uint8_t kDecimals = 6;
 
+  void read_lines(std::string_view piece, bool last);
   // Parses the first line of `text`, and returns its size; 0 if the line is incomplete.
   std::size_t read(std::string_view text, bool last);
   Result<bool> parse(std::string_view line);

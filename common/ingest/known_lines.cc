@@ -1,6 +1,7 @@
 // The part of SelfDefiningStreams that makes a row of a line without a Reading. It takes only the
 // lines for which add() would change no schema, flush nothing and complain of nothing.
 #include <algorithm>
+#include <array>
 #include <span>
 
 #include "common/base/row_parts.h"
@@ -11,15 +12,6 @@
 namespace dunlin::ingest {
 
 using formats::LineCursor;
-
-// Returns the position of a tag or a field, or kNowhere.
-std::size_t SelfDefiningStreams::position_of(const Stream& stream, std::string_view name,
-                                             bool is_tag) {
-  const auto found = stream.index.find(name_.assign(name));
-  const bool fits = found != stream.index.end() &&
-                    (stream.schema.fields[found->second].type == FieldType::tag) == is_tag;
-  return fits ? found->second : kNowhere;
-}
 
 // Returns null unless the series' stream has all its tags.
 const SelfDefiningStreams::Layout* SelfDefiningStreams::layout_of(
@@ -33,13 +25,13 @@ const SelfDefiningStreams::Layout* SelfDefiningStreams::layout_of(
     names.remove_prefix(name.size() + 1);
     return name;
   };
-  const auto stream = streams_.find(name_.assign(next_name()));
+  const auto stream = streams_.find(std::string(next_name()));
   if (stream == streams_.end()) return nullptr;
   Layout layout{&stream->second};
   layout.tags.reserve(series.sizes.size());
   while (!names.empty()) {
     const std::string_view name = next_name();
-    const std::size_t at = position_of(stream->second, name, /*is_tag=*/true);
+    const std::size_t at = stream->second.find(name, /*is_tag=*/true);
     if (at >= kFieldsMax || std::ranges::count(layout.tags, at) > 0) return nullptr;
     layout.tags.push_back(static_cast<std::uint16_t>(at));
     layout.is_point = layout.is_point || name == kDatabaseTag;
@@ -55,7 +47,7 @@ std::size_t SelfDefiningStreams::take_field_name(Stream& stream, std::size_t n, 
   const std::size_t begin = line.at();
   const std::string_view name = line.name(LineCursor::Name::field);
   if (name == kNanosField || !line.take('=')) return kNowhere;
-  const std::size_t at = position_of(stream, name, /*is_tag=*/false);
+  const std::size_t at = stream.find(name, /*is_tag=*/false);
   if (at == kNowhere) return at;
   if (n == spellings.size()) spellings.emplace_back();
   spellings[n].bytes = line.since(begin);
@@ -103,7 +95,7 @@ bool SelfDefiningStreams::take_fields(const Layout& layout, LineCursor& line,
   LineCursor::Value nanos;
   nanos.cell.kind = Cell::Kind::integer;
   nanos.cell.integer = time->nanos;
-  return put(position_of(stream, kNanosField, /*is_tag=*/false), nanos);
+  return put(stream.find(kNanosField, /*is_tag=*/false), nanos);
 }
 
 bool SelfDefiningStreams::add_known_line(std::string_view line, const formats::LineDialect& dialect,
@@ -118,11 +110,12 @@ bool SelfDefiningStreams::add_known_line(std::string_view line, const formats::L
   const std::size_t width = stream.schema.fields.size();
   if (width > kFieldsMax || width != stream.rows.fields() || is_full(stream)) return false;
 
-  if (stream.rows.empty()) reserve(stream);
+  if (stream.rows.size() == stream.rows.times().capacity()) grow(stream);
   std::vector<Cell>& cells = RowParts::cells(stream.rows);
   std::string& text = RowParts::text(stream.rows);
   const std::size_t cells_before = cells.size(), text_before = text.size();
-  cells.resize(cells_before + width);
+  static constexpr std::array<Cell, kFieldsMax> kMissing{};  // a copy is faster than resize()
+  cells.insert(cells.end(), kMissing.data(), kMissing.data() + width);
   const std::span<Cell> row = std::span(cells).subspan(cells_before);
   text.append(series->text);
   for (std::size_t i = 0, offset = text_before; i < layout->tags.size(); ++i) {

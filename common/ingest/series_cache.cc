@@ -166,7 +166,7 @@ const SeriesCache::Series* SeriesCache::Reader::find(std::string_view line,
     if (block_ == nullptr) return nullptr;
   }
   std::uint32_t offset = 0;
-  if (block_->has_record_at(predicted_)) {
+  if (in_order_ && block_->has_record_at(predicted_)) {
     const CacheRecord& next = block_->at(predicted_);
     if (next.head_size < line.size() && line[next.head_size] == ' ' &&
         next.matches({line.data(), next.head_size}, database))
@@ -183,7 +183,7 @@ const SeriesCache::Series* SeriesCache::Reader::find(std::string_view line,
     if (offset == 0) return nullptr;
   }
   const CacheRecord& record = block_->at(offset);
-  predicted_ = offset + record.bytes();
+  in_order_ = std::exchange(predicted_, offset + record.bytes()) == offset;
   series_ = {record.head_size, record.key, std::uint64_t{block_number_} << 32 | record.names,
              record.sizes(), record.text()};
   return &series_;

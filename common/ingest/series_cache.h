@@ -61,6 +61,7 @@ class SeriesCache {
     std::uint32_t block_number_ = 0;
     // The record after the last one found. Most writers repeat their series in the same order.
     std::uint32_t predicted_ = 0;
+    bool in_order_ = false;  // the last prediction would have been right
     Series series_;
     // These keep their memory between the calls of learn().
     formats::Reading reading_;

@@ -1,6 +1,7 @@
 #include "common/ingest/streams.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "common/base/row_parts.h"
@@ -33,6 +34,33 @@ std::size_t bytes_of(const Rows& rows) {
 
 }  // namespace
 
+std::size_t SelfDefiningStreams::Stream::find(std::string_view name) const {
+  if (!index.empty()) {
+    const auto found = index.find(std::string(name));
+    return found != index.end() ? found->second : kNowhere;
+  }
+  const auto found = std::ranges::find(schema.fields, name, &Field::name);
+  return found != schema.fields.end() ? static_cast<std::size_t>(found - schema.fields.begin())
+                                      : kNowhere;
+}
+
+std::size_t SelfDefiningStreams::Stream::find(std::string_view name, bool is_tag) const {
+  const std::size_t at = find(name);
+  return at != kNowhere && (schema.fields[at].type == FieldType::tag) == is_tag ? at : kNowhere;
+}
+
+void SelfDefiningStreams::Stream::add_fields(std::vector<Field> fields) {
+  constexpr std::size_t kSearchedMax = 24;
+  if (schema.fields.empty()) {
+    schema.fields = std::move(fields);
+  } else {
+    std::ranges::move(fields, std::back_inserter(schema.fields));
+  }
+  if (schema.fields.size() <= kSearchedMax) return;
+  for (std::size_t at = index.size(); at < schema.fields.size(); ++at)
+    index.emplace(schema.fields[at].name, at);
+}
+
 // Handles the common case of place(): the stream has all tags and fields of the reading in the same
 // order, perhaps with others between them.
 bool SelfDefiningStreams::fits_in_order(const Stream& stream, const Reading& reading) {
@@ -53,7 +81,8 @@ bool SelfDefiningStreams::fits_in_order(const Stream& stream, const Reading& rea
 // or kNowhere if the value is unusable. The stream itself does not change.
 Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, Changes& changes) {
   positions_.assign(reading.values.size(), kNowhere);
-  if (stream.index.empty()) changes.added.reserve(std::min(reading.values.size(), kFieldsMax));
+  if (stream.schema.fields.empty())
+    changes.added.reserve(std::min(reading.values.size(), kFieldsMax));
   std::size_t text_bytes = 0, values = 0, fields = 0;
   for (const bool tags : {true, false}) {
     for (std::size_t i = 0; i < reading.values.size(); ++i) {
@@ -90,24 +119,19 @@ Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, 
 // Returns whether the stream's batch may lack room for the new fields of a reading.
 bool SelfDefiningStreams::overflows(const Stream& stream, const Reading& reading) {
   std::size_t fields = stream.schema.fields.size();
-  for (const NamedValue& value : reading.values) {
-    const auto known = stream.index.find(value.field.name);
-    const bool has = known != stream.index.end() &&
-                     (stream.schema.fields[known->second].type == FieldType::tag) == value.is_tag();
-    fields += has ? 0 : 1;
-  }
-  return fields > (is_point(reading) ? kFieldsMax : kWriterFieldsMax) && !stream.index.empty();
+  for (const NamedValue& value : reading.values)
+    fields += stream.find(value.field.name, value.is_tag()) == kNowhere ? 1U : 0U;
+  return fields > (is_point(reading) ? kFieldsMax : kWriterFieldsMax) &&
+         !stream.schema.fields.empty();
 }
 
 // Returns whether a field of the reading is a tag of the stream, but not of the reading.
 bool SelfDefiningStreams::has_tag_as_field(const Stream& stream, const Reading& reading) {
   return std::ranges::any_of(reading.values, [&](const NamedValue& value) {
-    const auto known = stream.index.find(value.field.name);
     const auto is_twin = [&](const NamedValue& other) {
       return other.is_tag() && other.field.name == value.field.name;
     };
-    return known != stream.index.end() &&
-           stream.schema.fields[known->second].type == FieldType::tag &&
+    return stream.find(value.field.name, /*is_tag=*/true) != kNowhere &&
            std::ranges::none_of(reading.values, is_twin);
   });
 }
@@ -117,9 +141,7 @@ Field SelfDefiningStreams::renamed_beside_tags(const Stream& stream, const Readi
                                                Field field) {
   const std::string wanted = field.name;
   const auto taken = [&] {
-    const auto known = stream.index.find(field.name);
-    if (known != stream.index.end() && stream.schema.fields[known->second].type == FieldType::tag)
-      return true;
+    if (stream.find(field.name, /*is_tag=*/true) != kNowhere) return true;
     const bool renamed = field.name != wanted;
     return std::ranges::any_of(reading.values, [&](const NamedValue& other) {
       return (renamed || other.is_tag()) && other.field.name == field.name;
@@ -133,10 +155,10 @@ Field SelfDefiningStreams::renamed_beside_tags(const Stream& stream, const Readi
 Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Field& field,
                                                Changes& changes) {
   const std::vector<Field>& fields = stream.schema.fields;
-  if (const auto found = stream.index.find(field.name); found != stream.index.end()) {
-    if (field.type == FieldType::tag && fields[found->second].type != FieldType::tag)
-      changes.tagged.push_back(found->second);
-    return found->second;
+  if (const std::size_t known = stream.find(field.name); known != kNowhere) {
+    if (field.type == FieldType::tag && fields[known].type != FieldType::tag)
+      changes.tagged.push_back(known);
+    return known;
   }
   std::vector<Field>& added = changes.added;
   const auto twin = std::ranges::find(added, field.name, &Field::name);
@@ -227,16 +249,22 @@ bool SelfDefiningStreams::is_full(const Stream& stream) {
   return stream.rows.size() >= rows_max || RowParts::text(stream.rows).size() >= kBatchTextBytesMax;
 }
 
-// Gives an empty batch the room of the last one. Only a few streams get it, which bounds the room
-// that stays unused.
-void SelfDefiningStreams::reserve(Stream& stream) const {
-  constexpr std::size_t kStreamsMax = 8, kCellsMax = 16 << 10;
-  if (pending_.size() > kStreamsMax) return;
-  const std::size_t rows = std::min({stream.last_rows + stream.last_rows / 8 + 1, kBatchRowsMax,
-                                     kCellsMax / stream.rows.fields()});
+// Makes room for further rows, if possible at once for as many as the stream's last batch had.
+// While many streams wait, a batch gets that room in steps, which bounds the room that stays
+// unused.
+void SelfDefiningStreams::grow(Stream& stream) const {
+  constexpr std::size_t kFewStreams = 8, kStepCellsMax = 16 << 10;
+  const std::size_t size = stream.rows.size();
+  std::string& text = RowParts::text(stream.rows);
+  std::size_t rows = stream.last_rows + stream.last_rows / 8;
+  if (pending_.size() > kFewStreams) rows = std::min(rows, 16 * (size + 1));
+  rows = std::min({std::max(rows, 4 * size), kBatchRowsMax,
+                   std::max(2 * size, kStepCellsMax / stream.rows.fields())});
+  if (rows == 0) rows = 1;
   stream.rows.reserve(rows);
   RowParts::series(stream.rows).reserve(rows);
-  RowParts::text(stream.rows).reserve(stream.last_text_bytes + stream.last_text_bytes / 8);
+  const std::size_t row_bytes = size > 0 ? text.size() / size : stream.last_row_text_bytes;
+  text.reserve(std::min(rows * (row_bytes + row_bytes / 8), kBatchTextBytesMax + row_bytes));
 }
 
 void SelfDefiningStreams::note_row(Stream& stream, std::uint64_t key, bool has_time,
@@ -261,7 +289,7 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, con
   for (std::size_t i = 0; i < positions_.size(); ++i) {
     if (positions_[i] != kNowhere) slots_[positions_[i]] = &reading.values[i];
   }
-  if (stream.rows.empty()) reserve(stream);
+  if (stream.rows.size() == stream.rows.times().capacity()) grow(stream);
   stream.rows.begin_row(reading.time_us.value_or(stamp.time_us));
   std::uint64_t key = 0;
   for (std::size_t i = 0; i < slots_.size(); ++i) {
@@ -387,11 +415,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
     Field& field = stream.schema.fields[at];
     field = {field.name, FieldType::tag};
   }
-  if (stream.schema.fields.empty()) stream.schema.fields.reserve(changes.added.size());
-  for (Field& field : changes.added) {
-    stream.index.emplace(field.name, stream.schema.fields.size());
-    stream.schema.fields.push_back(std::move(field));
-  }
+  stream.add_fields(std::move(changes.added));
   widen(stream.rows, stream.schema.fields.size());
 
   const std::size_t width = stream.schema.fields.size();
@@ -405,7 +429,7 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
   if (stream.rows.empty()) return {};
   Rows rows = std::exchange(stream.rows, Rows(stream.schema.fields.size()));
   stream.last_rows = rows.size();
-  stream.last_text_bytes = RowParts::text(rows).size();
+  stream.last_row_text_bytes = RowParts::text(rows).size() / rows.size();
   series_.release();
   if (times_ == Times::live && !utc_probably_behind()) {
     TimeSpan times;
@@ -429,11 +453,11 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
     std::size_t at = unfit.find_first_of("01");
     forget_positions(stream);
     stream.index.clear();
+    std::vector<Field> kept;
     for (Field& field : std::exchange(stream.schema.fields, {})) {
-      if (unfit[at++] == '1') continue;
-      stream.index.emplace(field.name, stream.schema.fields.size());
-      stream.schema.fields.push_back(std::move(field));
+      if (unfit[at++] != '1') kept.push_back(std::move(field));
     }
+    stream.add_fields(std::move(kept));
     stream.rows = Rows(stream.schema.fields.size());
   } else if (!source_.empty()) {
     return result;

@@ -107,15 +107,22 @@ class SelfDefiningStreams {
 
   struct Stream {
     StreamSchema schema;
-    std::unordered_map<std::string, std::size_t> index = {};  // field name -> position
+    // The positions of the fields by their names. Empty while a search is faster.
+    std::unordered_map<std::string, std::size_t> index = {};
     std::vector<Spelling> spellings = {};  // of the latest lines' fields, in their order
     Rows rows = {};
-    std::size_t last_rows = 0, last_text_bytes = 0;  // the size of the last batch
+    std::size_t last_rows = 0, last_row_text_bytes = 0;  // of the last batch
     bool provisional = false;
     bool dated = false;           // a row has the time of its source
     std::int64_t arrival_us = 0;  // of the last row
     bool queued = false;          // whether this stream is in the list of streams to flush
     bool sparse = false;          // it has had more fields than one batch can have
+
+    // Returns the position of a tag or a field, or kNowhere.
+    std::size_t find(std::string_view name) const;
+    // Also returns kNowhere if the name is of the other sort.
+    std::size_t find(std::string_view name, bool is_tag) const;
+    void add_fields(std::vector<Field> fields);
   };
 
   // Where the tags of the series with one Series::names_id go.
@@ -147,17 +154,17 @@ class SelfDefiningStreams {
   Result<void> charge(const Stream& stream, const Changes& changes);
   Result<void> learn_metadata(Stream& stream, formats::Reading& reading, BatchSink& sink);
   static bool is_full(const Stream& stream);
-  void reserve(Stream& stream) const;
+  void grow(Stream& stream) const;
   void append_row(Stream& stream, const formats::Reading& reading, const Stamp& stamp);
   void note_row(Stream& stream, std::uint64_t key, bool has_time, const Stamp& stamp);
   void forget_positions(Stream& stream);
   Result<void> flush(Stream& stream, BatchSink& sink);
 
-  std::size_t position_of(const Stream& stream, std::string_view name, bool is_tag);
   const Layout* layout_of(const SeriesCache::Series& series);
-  std::size_t take_field_name(Stream& stream, std::size_t n, formats::LineCursor& line);
-  bool take_fields(const Layout& layout, formats::LineCursor& line, formats::TimeUnit precision,
-                   std::span<Cell> cells, std::optional<std::int64_t>& time_us);
+  static std::size_t take_field_name(Stream& stream, std::size_t n, formats::LineCursor& line);
+  static bool take_fields(const Layout& layout, formats::LineCursor& line,
+                          formats::TimeUnit precision, std::span<Cell> cells,
+                          std::optional<std::int64_t>& time_us);
 
   const Times times_;
   bool refuses_long_texts_;
@@ -177,7 +184,6 @@ class SelfDefiningStreams {
   formats::Reading cleaned_;  // the copy that add() cleans; it keeps its memory
   SeriesCache::Reader series_;
   std::unordered_map<std::uint64_t, Layout> layouts_;  // by Series::names_id
-  std::string name_;                                   // the key of a lookup
 };
 
 }  // namespace dunlin::ingest

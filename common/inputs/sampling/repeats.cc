@@ -58,7 +58,8 @@ Repeats::Plan Repeats::plan(const StreamSchema& schema, Rows& rows, bool compare
   for (std::size_t row = 0; row < rows.size(); ++row) {
     const UtcMicros time = rows.time(row);
     const bool forecast = is_forecast(schema, rows, row);
-    Series& series = series_[hashes.series_and_fields(row)];
+    const std::uint64_t key = hashes.series_and_fields(row);
+    Series& series = series_[key];
     const bool is_first = std::exchange(series.batch, batch_) != batch_;
     if (is_first) series.newest_before = series.newest;
     if (time < std::exchange(series.last, time)) {
@@ -75,7 +76,7 @@ Repeats::Plan Repeats::plan(const StreamSchema& schema, Rows& rows, bool compare
     if (compares_all || time < series.newest_before ||
         (time == series.newest_before && (series.replays || polls_ || forecast)) ||
         (!series.is_ahead && (time < known_until_ || forecast))) {
-      compared_.push_back(&series);
+      compared_.push_back(key);
     } else {
       exempt[row] = kSureToBeNew;
     }
@@ -87,7 +88,7 @@ Repeats::Plan Repeats::plan(const StreamSchema& schema, Rows& rows, bool compare
 }
 
 void Repeats::found_no_copies() {
-  for (Series* const series : compared_) series->is_ahead = true;
+  for (const std::uint64_t key : compared_) series_[key].is_ahead = true;
 }
 
 }  // namespace dunlin::inputs

@@ -1,10 +1,10 @@
 #pragma once
 
-#include <unordered_map>
 #include <vector>
 
 #include "common/base/time/time_span.h"
 #include "common/ingest/batch_sink.h"
+#include "common/inputs/sampling/key_map.h"
 
 namespace dunlin::inputs {
 
@@ -45,8 +45,8 @@ class Repeats {
 
   const UtcMicros known_until_;  // earlier runs have stored no later readings, except forecasts
   const bool polls_;
-  std::unordered_map<std::uint64_t, Series> series_;  // by RowHashes::series_and_fields()
-  std::vector<Series*> compared_;                     // by the last plan
+  KeyMap<Series> series_;                // by RowHashes::series_and_fields()
+  std::vector<std::uint64_t> compared_;  // by the last plan
   std::uint64_t batch_ = 0;
 };
 

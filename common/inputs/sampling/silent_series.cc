@@ -25,15 +25,15 @@ void SilentSeries::take(const StreamSchema& schema, const Rows& rows, Instant no
   const std::lock_guard lock(mutex_);
   for (std::size_t row = 0; row < rows.size(); ++row) {
     const std::uint64_t id = keys.series(row);
-    if (const auto known = all_.find(id); known != all_.end()) {
-      known->second.last = now;
+    if (Series* const known = all_.find(id)) {
+      known->last = now;
     } else if (keys.has_tags(row) && !full_) {
       Series series{schema.name, tags_json(tags_of(schema.fields, rows, row)), now, now};
       if (series.tags.size() > rules::kSeriesKeyBytesMax) continue;
       full_ = bytes_ + series.bytes() > kSilenceBytesMax;
       if (full_) continue;
       bytes_ += series.bytes();
-      all_.emplace(id, std::move(series));
+      all_[id] = std::move(series);
     }
   }
 }
@@ -53,7 +53,7 @@ std::vector<Problem> SilentSeries::check(Instant now) {
 // If room is short, a series that is not established must report every quarter of an hour.
 void SilentSeries::forget_ended(Instant now) {
   const Duration patience = full_ ? Duration(std::chrono::minutes(15)) : std::chrono::days(1);
-  std::erase_if(all_, [&](const auto& each) {
+  all_.erase_if([&](const auto& each) {
     const Series& series = each.second;
     const bool ended = now > series.last + (series.established() ? kForgottenAfter : patience);
     if (ended) bytes_ -= series.bytes();

@@ -2,9 +2,9 @@
 
 #include <map>
 #include <mutex>
-#include <unordered_map>
 
 #include "common/base/problems/problem.h"
+#include "common/inputs/sampling/key_map.h"
 #include "dunlin/stream.h"
 
 namespace dunlin::inputs {
@@ -37,7 +37,7 @@ class SilentSeries {
   Problem crowding() const;
 
   std::mutex mutex_;
-  std::unordered_map<std::uint64_t, Series> all_;  // by ingest::SeriesKeys::series()
+  KeyMap<Series> all_;  // by ingest::SeriesKeys::series()
   std::size_t bytes_ = 0;
   bool full_ = false;  // a series has found no room since the last check
   std::optional<Problem> crowding_;

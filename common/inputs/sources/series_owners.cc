@@ -23,7 +23,7 @@ namespace dunlin::inputs {
 namespace {
 
 constexpr std::size_t kClaimsMax = 4096;  // for each input
-constexpr std::size_t kSettledMax = 4096;
+constexpr std::size_t kSettledMax = 8192;
 constexpr std::ptrdiff_t kRemovedInputsMax = 32;
 constexpr std::size_t kSensorTagsMax = 8;  // is_other_sensor() tries all their subsets
 constexpr Duration kTokenLeadMax = std::chrono::minutes(1);
@@ -210,7 +210,7 @@ void SeriesOwners::claim(std::uint64_t key, Known& input, std::size_t spare) {
   owner = input.number;
   ++input.claims;
   ++claims_;
-  if (!settled_.empty()) settled_.clear();
+  settled_.clear();
   changed_ = true;
 }
 
@@ -256,7 +256,7 @@ std::optional<StreamSchema> SeriesOwners::separate(std::uint32_t number, const S
   if (claims_ != claims_before) return wider;
   // A full set stays as it is. If it began anew, a cycle of many series would never find one.
   for (const OpenRow& each : unsettled) {
-    if (!each.displaced && settled_.size() < kSettledMax) settled_.insert(each.hash);
+    if (!each.displaced && settled_.size() < kSettledMax) settled_[each.hash] = true;
   }
   return wider;
 }
@@ -270,7 +270,7 @@ std::vector<SeriesOwners::OpenRow> SeriesOwners::displace(Known& input, const St
   std::uint64_t series = 0;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     const std::uint64_t hash = hashes.series_and_fields(row) + input.number;
-    if (settled_.contains(hash)) continue;
+    if (settled_.find(hash) != nullptr) continue;
     const std::uint64_t own = series_of_row(schema, rows, row);
     const bool goes_on =
         std::exchange(series, own) == own && !unsettled.empty() && unsettled.back().row + 1 == row;

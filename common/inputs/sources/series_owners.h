@@ -7,10 +7,10 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
-#include <unordered_set>
 #include <vector>
 
 #include "common/inputs/input.h"
+#include "common/inputs/sampling/key_map.h"
 
 namespace dunlin::inputs {
 
@@ -94,8 +94,8 @@ class SeriesOwners {
   // input has left the series. Further hashes tell admit() the streams, names and series of inputs.
   std::unordered_map<std::uint64_t, std::uint32_t> owners_;
   // Hashes of input, series and fields for which separate() has had nothing to do since the last
-  // claim or configuration. They spare most rows the hashes of `owners_`. At most 4,096.
-  std::unordered_set<std::uint64_t> settled_;
+  // claim or configuration. They spare most rows the hashes of `owners_`. At most 8,192.
+  KeyMap<bool> settled_;
   std::uint64_t claims_ = 0;  // counts all claims
   bool changed_ = false;
 };
