@@ -23,7 +23,7 @@ class SeriesCache {
   class Block;
 
  public:
-  static constexpr std::size_t kAgentBytes = 1 << 20, kGatewayBytes = 16 << 20;
+  static constexpr std::size_t kAgentBytes = 768 << 10, kGatewayBytes = 16 << 20;
 
   // Returns the cache of the process. Its bound is kAgentBytes at first.
   static SeriesCache& shared();

@@ -23,7 +23,7 @@ namespace dunlin::inputs {
 namespace {
 
 constexpr std::size_t kClaimsMax = 4096;  // for each input
-constexpr std::size_t kSettledMax = 8192;
+constexpr std::size_t kSettledMax = 4096;
 constexpr std::ptrdiff_t kRemovedInputsMax = 32;
 constexpr std::size_t kSensorTagsMax = 8;  // is_other_sensor() tries all their subsets
 constexpr Duration kTokenLeadMax = std::chrono::minutes(1);

@@ -94,7 +94,7 @@ class SeriesOwners {
   // input has left the series. Further hashes tell admit() the streams, names and series of inputs.
   std::unordered_map<std::uint64_t, std::uint32_t> owners_;
   // Hashes of input, series and fields for which separate() has had nothing to do since the last
-  // claim or configuration. They spare most rows the hashes of `owners_`. At most 8,192.
+  // claim or configuration. They spare most rows the hashes of `owners_`. At most 4,096.
   KeyMap<bool> settled_;
   std::uint64_t claims_ = 0;  // counts all claims
   bool changed_ = false;
