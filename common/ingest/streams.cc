@@ -1,8 +1,10 @@
 #include "common/ingest/streams.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
+#include "common/base/row_parts.h"
 #include "common/base/time/dated_ahead.h"
 #include "common/base/time/wall_clock.h"
 #include "common/core/log/field_metadata.h"
@@ -11,6 +13,7 @@
 #include "common/core/log/stream_quota.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"
+#include "common/ingest/series_keys.h"
 
 namespace dunlin::ingest {
 
@@ -24,18 +27,39 @@ bool is_point(const Reading& reading) {
   });
 }
 
-// Returns the rows with missing values in further fields.
-Rows widened(const Rows& rows, std::size_t fields) {
-  Rows wide(fields);
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    wide.begin_row(rows.time(row));
-    for (std::size_t i = 0; i < fields; ++i)
-      i < rows.fields() ? wide.add_cell(rows, rows.cell(row, i)) : wide.add_missing();
-  }
-  return wide;
+// Returns about how much memory a batch takes.
+std::size_t bytes_of(const Rows& rows) {
+  return (rows.fields() + 1) * rows.size() * sizeof(Cell) + RowParts::text(rows).size();
 }
 
 }  // namespace
+
+std::size_t SelfDefiningStreams::Stream::find(std::string_view name) const {
+  if (!index.empty()) {
+    const auto found = index.find(std::string(name));
+    return found != index.end() ? found->second : kNowhere;
+  }
+  const auto found = std::ranges::find(schema.fields, name, &Field::name);
+  return found != schema.fields.end() ? static_cast<std::size_t>(found - schema.fields.begin())
+                                      : kNowhere;
+}
+
+std::size_t SelfDefiningStreams::Stream::find(std::string_view name, bool is_tag) const {
+  const std::size_t at = find(name);
+  return at != kNowhere && (schema.fields[at].type == FieldType::tag) == is_tag ? at : kNowhere;
+}
+
+void SelfDefiningStreams::Stream::add_fields(std::vector<Field> fields) {
+  constexpr std::size_t kSearchedMax = 24;
+  if (schema.fields.empty()) {
+    schema.fields = std::move(fields);
+  } else {
+    std::ranges::move(fields, std::back_inserter(schema.fields));
+  }
+  if (schema.fields.size() <= kSearchedMax) return;
+  for (std::size_t at = index.size(); at < schema.fields.size(); ++at)
+    index.emplace(schema.fields[at].name, at);
+}
 
 // Handles the common case of place(): the stream has all tags and fields of the reading in the same
 // order, perhaps with others between them.
@@ -57,6 +81,8 @@ bool SelfDefiningStreams::fits_in_order(const Stream& stream, const Reading& rea
 // or kNowhere if the value is unusable. The stream itself does not change.
 Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, Changes& changes) {
   positions_.assign(reading.values.size(), kNowhere);
+  if (stream.schema.fields.empty())
+    changes.added.reserve(std::min(reading.values.size(), kFieldsMax));
   std::size_t text_bytes = 0, values = 0, fields = 0;
   for (const bool tags : {true, false}) {
     for (std::size_t i = 0; i < reading.values.size(); ++i) {
@@ -93,24 +119,19 @@ Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, 
 // Returns whether the stream's batch may lack room for the new fields of a reading.
 bool SelfDefiningStreams::overflows(const Stream& stream, const Reading& reading) {
   std::size_t fields = stream.schema.fields.size();
-  for (const NamedValue& value : reading.values) {
-    const auto known = stream.index.find(value.field.name);
-    const bool has = known != stream.index.end() &&
-                     (stream.schema.fields[known->second].type == FieldType::tag) == value.is_tag();
-    fields += has ? 0 : 1;
-  }
-  return fields > (is_point(reading) ? kFieldsMax : kWriterFieldsMax) && !stream.index.empty();
+  for (const NamedValue& value : reading.values)
+    fields += stream.find(value.field.name, value.is_tag()) == kNowhere ? 1U : 0U;
+  return fields > (is_point(reading) ? kFieldsMax : kWriterFieldsMax) &&
+         !stream.schema.fields.empty();
 }
 
 // Returns whether a field of the reading is a tag of the stream, but not of the reading.
 bool SelfDefiningStreams::has_tag_as_field(const Stream& stream, const Reading& reading) {
   return std::ranges::any_of(reading.values, [&](const NamedValue& value) {
-    const auto known = stream.index.find(value.field.name);
     const auto is_twin = [&](const NamedValue& other) {
       return other.is_tag() && other.field.name == value.field.name;
     };
-    return known != stream.index.end() &&
-           stream.schema.fields[known->second].type == FieldType::tag &&
+    return stream.find(value.field.name, /*is_tag=*/true) != kNowhere &&
            std::ranges::none_of(reading.values, is_twin);
   });
 }
@@ -120,9 +141,7 @@ Field SelfDefiningStreams::renamed_beside_tags(const Stream& stream, const Readi
                                                Field field) {
   const std::string wanted = field.name;
   const auto taken = [&] {
-    const auto known = stream.index.find(field.name);
-    if (known != stream.index.end() && stream.schema.fields[known->second].type == FieldType::tag)
-      return true;
+    if (stream.find(field.name, /*is_tag=*/true) != kNowhere) return true;
     const bool renamed = field.name != wanted;
     return std::ranges::any_of(reading.values, [&](const NamedValue& other) {
       return (renamed || other.is_tag()) && other.field.name == field.name;
@@ -136,10 +155,10 @@ Field SelfDefiningStreams::renamed_beside_tags(const Stream& stream, const Readi
 Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Field& field,
                                                Changes& changes) {
   const std::vector<Field>& fields = stream.schema.fields;
-  if (const auto found = stream.index.find(field.name); found != stream.index.end()) {
-    if (field.type == FieldType::tag && fields[found->second].type != FieldType::tag)
-      changes.tagged.push_back(found->second);
-    return found->second;
+  if (const std::size_t known = stream.find(field.name); known != kNowhere) {
+    if (field.type == FieldType::tag && fields[known].type != FieldType::tag)
+      changes.tagged.push_back(known);
+    return known;
   }
   std::vector<Field>& added = changes.added;
   const auto twin = std::ranges::find(added, field.name, &Field::name);
@@ -205,8 +224,11 @@ Result<void> SelfDefiningStreams::learn_metadata(Stream& stream, Reading& readin
 }
 
 bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stamp) const {
-  if (!reading.time_us || times_ == Times::believed) return reading.time_us.has_value();
-  const std::int64_t said = *reading.time_us;
+  return reading.time_us && believes(*reading.time_us, stamp);
+}
+
+bool SelfDefiningStreams::believes(std::int64_t said, const Stamp& stamp) const {
+  if (times_ == Times::believed) return true;
   const bool unset = times_ == Times::live ? said < kClockSetAfter : said > 0 && said < kUtcDay;
   return !unset && (!stamp.utc() || said < stamp.time_us + Duration(kDatedAheadMax).count());
 }
@@ -221,14 +243,55 @@ void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const
                                          ", so the reading gets the present time"});
 }
 
+// Each row has a cell for every field, so a wide stream gets short batches.
+bool SelfDefiningStreams::is_full(const Stream& stream) {
+  const std::size_t rows_max = stream.rows.fields() > kFieldsMax ? 32 : kBatchRowsMax;
+  return stream.rows.size() >= rows_max || RowParts::text(stream.rows).size() >= kBatchTextBytesMax;
+}
+
+// Makes room for further rows, if possible at once for as many as the stream's last batch had.
+// While many streams wait, a batch gets that room in steps, which bounds the room that stays
+// unused.
+void SelfDefiningStreams::grow(Stream& stream) const {
+  constexpr std::size_t kFewStreams = 8, kStepCellsMax = 16 << 10;
+  const std::size_t size = stream.rows.size();
+  std::string& text = RowParts::text(stream.rows);
+  std::size_t rows = stream.last_rows + stream.last_rows / 8;
+  if (pending_.size() > kFewStreams) rows = std::min(rows, 16 * (size + 1));
+  rows = std::min({std::max(rows, 4 * size), kBatchRowsMax,
+                   std::max(2 * size, kStepCellsMax / stream.rows.fields())});
+  if (rows == 0) rows = 1;
+  stream.rows.reserve(rows);
+  RowParts::series(stream.rows).reserve(rows);
+  const std::size_t row_bytes = size > 0 ? text.size() / size : stream.last_row_text_bytes;
+  text.reserve(std::min(rows * (row_bytes + row_bytes / 8), kBatchTextBytesMax + row_bytes));
+}
+
+void SelfDefiningStreams::note_row(Stream& stream, std::uint64_t key, bool has_time,
+                                   const Stamp& stamp) {
+  RowParts::series(stream.rows).push_back(key);
+  if (!has_time) ++stamped_;
+  stream.dated = stream.dated || (has_time && times_ != Times::believed);
+  stream.arrival_us = stamp.time_us;
+  if (!std::exchange(stream.queued, true)) pending_.push_back(&stream);
+}
+
+// Call it when fields of a stream move, go away or become tags.
+void SelfDefiningStreams::forget_positions(Stream& stream) {
+  stream.spellings.clear();
+  std::erase_if(layouts_, [&](const auto& each) { return each.second.stream == &stream; });
+}
+
 // Appends the reading as a row, using the field indexes that place() computed. Fields that the
 // reading lacks get a missing value.
-void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std::int64_t time_us) {
+void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, const Stamp& stamp) {
   slots_.assign(stream.schema.fields.size(), nullptr);
   for (std::size_t i = 0; i < positions_.size(); ++i) {
     if (positions_[i] != kNowhere) slots_[positions_[i]] = &reading.values[i];
   }
-  stream.rows.begin_row(time_us);
+  if (stream.rows.size() == stream.rows.times().capacity()) grow(stream);
+  stream.rows.begin_row(reading.time_us.value_or(stamp.time_us));
+  std::uint64_t key = 0;
   for (std::size_t i = 0; i < slots_.size(); ++i) {
     const NamedValue* value = slots_[i];
     if (value == nullptr) {
@@ -251,10 +314,13 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std
         break;
       case Cell::Kind::text:
         stream.rows.add_text(value->text);
-        stream.text_bytes += value->text.size();
+        if (const Field& field = stream.schema.fields[i]; field.type == FieldType::tag)
+          key += tag_key(name_hash(field.name), value->text);
         break;
     }
   }
+  if (reading.reached) stream.rows.reached(source_, *reading.reached);
+  note_row(stream, key, reading.time_us.has_value(), stamp);
 }
 
 Result<void> SelfDefiningStreams::check_text(const Reading& reading) {
@@ -274,7 +340,7 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Batc
             "the time reads as " + utc_text(*reading.time_us) +
                 ", so the row is left out; check the time format and the clock of the logger"};
   if (!sink.cleans() && !keeps_) return add_clean(reading, stamp, sink);
-  Reading copy = reading;  // parsers use the fields of their reading again
+  Reading& copy = cleaned_ = reading;  // parsers use the fields of their reading again
   Result<void> added;
   if (!sink.cleans() || sink.clean(copy)) {
     check_time(copy, stamp);  // the deadband must not believe a clock that is not set
@@ -316,6 +382,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
     const bool crowded = is_point(reading) && overflows(stream, reading);
     if (crowded || (is_point(reading) && has_tag_as_field(stream, reading))) {
       DUNLIN_TRY(flush(stream, sink));
+      forget_positions(stream);
       stream = {.schema = {reading.stream, {}},
                 .queued = stream.queued,
                 .sparse = stream.sparse || crowded};
@@ -334,10 +401,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   }
 
   const bool provisional = !reading.time_us && stamp.provisional;
-  // Each row has a cell for every field, so a wide stream gets short batches.
-  const std::size_t rows_max = stream.rows.fields() > kFieldsMax ? 32 : kBatchRowsMax;
-  const bool full = stream.rows.size() >= rows_max || stream.text_bytes >= kBatchTextBytesMax;
-  if ((!changes.empty() && !joins) || full || provisional != stream.provisional) {
+  if ((!changes.empty() && !joins) || is_full(stream) || provisional != stream.provisional) {
     const std::size_t placed_among = stream.schema.fields.size();
     DUNLIN_TRY(flush(stream, sink));
     if (stream.schema.fields.size() < placed_among) {  // the positions have changed
@@ -346,35 +410,27 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
     }
     stream.provisional = provisional;
   }
+  if (!changes.tagged.empty()) forget_positions(stream);
   for (const std::size_t at : changes.tagged) {
     Field& field = stream.schema.fields[at];
     field = {field.name, FieldType::tag};
   }
-  for (Field& field : changes.added) {
-    stream.index.emplace(field.name, stream.schema.fields.size());
-    stream.schema.fields.push_back(std::move(field));
-  }
-  if (stream.rows.fields() != stream.schema.fields.size()) {
-    stream.rows = widened(stream.rows, stream.schema.fields.size());
-  }
+  stream.add_fields(std::move(changes.added));
+  widen(stream.rows, stream.schema.fields.size());
 
   const std::size_t width = stream.schema.fields.size();
   DUNLIN_TRY(learn_metadata(stream, reading, sink));
   if (stream.schema.fields.size() < width) return add_clean(reading, stamp, sink);
-  append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
-  if (!reading.time_us) ++stamped_;
-  stream.dated = stream.dated || (reading.time_us && times_ != Times::believed);
-  stream.arrival_us = stamp.time_us;
-  if (reading.reached) stream.rows.reached(source_, *reading.reached);
-  if (!stream.queued) pending_.push_back(&stream);
-  stream.queued = true;
+  append_row(stream, reading, stamp);
   return {};
 }
 
 Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
   if (stream.rows.empty()) return {};
   Rows rows = std::exchange(stream.rows, Rows(stream.schema.fields.size()));
-  stream.text_bytes = 0;
+  stream.last_rows = rows.size();
+  stream.last_row_text_bytes = RowParts::text(rows).size() / rows.size();
+  series_.release();
   if (times_ == Times::live && !utc_probably_behind()) {
     TimeSpan times;
     for (const UtcMicros time : rows.times()) times.extend({time, time});
@@ -395,12 +451,13 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
     if (unfit.find('1') != unfit.npos)
       defined_ -= std::min(defined_, definition_cost(stream.schema));
     std::size_t at = unfit.find_first_of("01");
+    forget_positions(stream);
     stream.index.clear();
+    std::vector<Field> kept;
     for (Field& field : std::exchange(stream.schema.fields, {})) {
-      if (unfit[at++] == '1') continue;
-      stream.index.emplace(field.name, stream.schema.fields.size());
-      stream.schema.fields.push_back(std::move(field));
+      if (unfit[at++] != '1') kept.push_back(std::move(field));
     }
+    stream.add_fields(std::move(kept));
     stream.rows = Rows(stream.schema.fields.size());
   } else if (!source_.empty()) {
     return result;
@@ -414,12 +471,25 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, BatchSink& sink) {
 Result<void> SelfDefiningStreams::make_room(BatchSink& sink) {
   if (defined_ < kInputDefinitionsMax / 4) return {};
   const Result<void> flushed = flush(sink);
+  layouts_.clear();
   streams_.clear();
   defined_ = 0;
   return flushed;
 }
 
+Result<void> SelfDefiningStreams::flush_large(BatchSink& sink) {
+  constexpr std::size_t kLargeBytes = 64 << 10, kWaitingBytesMax = 128 << 10;
+  series_.release();
+  std::size_t waiting = 0;
+  for (Stream* stream : pending_) {
+    if (bytes_of(stream->rows) >= kLargeBytes) DUNLIN_TRY(flush(*stream, sink));
+    waiting += bytes_of(stream->rows);
+  }
+  return waiting > kWaitingBytesMax ? flush(sink) : Result<void>();
+}
+
 Result<void> SelfDefiningStreams::flush(BatchSink& sink) {
+  series_.release();
   Result<void> result;
   for (Stream* stream : pending_) {
     stream->queued = false;
