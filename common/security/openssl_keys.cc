@@ -67,10 +67,8 @@ class OpensslVerifier final : public Verifier {
     unsigned char* end = der;
     const int size = i2d_ECDSA_SIG(pair.get(), &end);
     const Hash digest = sha256(message);
-    const SigningContext context(EVP_PKEY_CTX_new(key_.get(), nullptr));
-    if (size <= 0 || !context || EVP_PKEY_verify_init(context.get()) != 1 ||
-        EVP_PKEY_verify(context.get(), der, static_cast<std::size_t>(size), digest.data(),
-                        digest.size()) != 1) {
+    if (size <= 0 || EVP_PKEY_verify(context_.get(), der, static_cast<std::size_t>(size),
+                                     digest.data(), digest.size()) != 1) {
       return refused;
     }
     return {};
@@ -80,15 +78,26 @@ class OpensslVerifier final : public Verifier {
   // Parsing a key costs more than verifying a signature. So only the first key is parsed, and later
   // ones replace its point. Both ways check that the point is on the curve.
   bool load(ByteView der) {
+    if (context_ && std::ranges::equal(der, loaded_)) return true;
+    context_.reset();
     if (!is_public_key_form(der)) return false;
-    if (key_)
-      return EVP_PKEY_set1_encoded_public_key(key_.get(), der.last(kPointBytes).data(),
-                                              kPointBytes) == 1;
-    key_ = openssl_public_key(der);
-    return key_ != nullptr;
+    if (!key_) {
+      key_ = openssl_public_key(der);
+      if (!key_) return false;
+    } else if (EVP_PKEY_set1_encoded_public_key(key_.get(), der.last(kPointBytes).data(),
+                                                kPointBytes) != 1) {
+      return false;
+    }
+    context_.reset(EVP_PKEY_CTX_new(key_.get(), nullptr));
+    if (context_ && EVP_PKEY_verify_init(context_.get()) != 1) context_.reset();
+    loaded_.assign(der.begin(), der.end());
+    return context_ != nullptr;
   }
 
   OpensslKey key_;
+  // The context verifies with the key `loaded_`. It is null after a key was refused.
+  SigningContext context_;
+  Bytes loaded_;
 };
 
 }  // namespace

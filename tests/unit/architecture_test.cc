@@ -361,9 +361,9 @@ struct Exception {
 };
 
 const Exception kExceptions[] = {
-    {"common/core/codec/segment_codec.cc", "thread_local const Owned<ZSTD_CCtx",
+    {"common/core/codec/compression.cc", "thread_local const Owned<ZSTD_CCtx",
      "a scratch buffer of the compressor, expensive to make; its contents never reach the output"},
-    {"common/core/codec/chunk.cc", "thread_local const Owned<ZSTD_DCtx",
+    {"common/core/codec/compression.cc", "thread_local const Owned<ZSTD_DCtx",
      "the same for decompressing"},
     {"common/core/codec/chunk.cc", "double",
      "chunks stay on their node, and scale a value only if that gives its bits again"},

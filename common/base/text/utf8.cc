@@ -4,10 +4,32 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 
 namespace dunlin {
 
+namespace {
+
+// Checks a word at a time. The text must not be shorter than a word.
+template <typename Word>
+bool is_ascii_by_words(std::string_view text) {
+  const auto word_at = [text](std::size_t at) {
+    Word word = 0;
+    std::memcpy(&word, text.data() + at, sizeof word);
+    return word;
+  };
+  const std::size_t last = text.size() - sizeof(Word);
+  Word bits = word_at(last);
+  for (std::size_t at = 0; at < last; at += sizeof(Word)) bits |= word_at(at);
+  return (bits & static_cast<Word>(0x8080808080808080ULL)) == 0;
+}
+
+}  // namespace
+
 bool is_utf8(std::string_view text) {
+  if (text.size() >= 8 ? is_ascii_by_words<std::uint64_t>(text)
+                       : text.size() >= 4 && is_ascii_by_words<std::uint32_t>(text))
+    return true;
   const auto* p = reinterpret_cast<const std::uint8_t*>(text.data());
   const auto* const end = p + text.size();
   const auto continues = [&](std::ptrdiff_t i) { return p + i < end && (p[i] & 0xc0) == 0x80; };

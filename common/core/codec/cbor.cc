@@ -2,13 +2,16 @@
 
 #include <cbor.h>
 
+#include <array>
 #include <bit>
 #include <cstring>
 #include <string>
 
 #include "common/base/big_endian.h"
 #include "common/base/check.h"
+#include "common/base/row_parts.h"
 #include "common/base/text/utf8.h"
+#include "common/core/codec/small_arrays.h"
 #include "common/core/codec/wrapping.h"
 
 namespace dunlin {
@@ -44,46 +47,62 @@ inline std::uint8_t* put_integer(std::uint8_t* to, std::int64_t value) {
                     : put_head(to, kCborNegative, ~to_unsigned(value));
 }
 
-inline std::uint8_t* put_cell(std::uint8_t* to, const Rows& rows, const Cell& cell) {
-  switch (cell.kind) {
-    case Cell::Kind::missing:
-      *to = kCborNull;
-      break;
-    case Cell::Kind::boolean:
-      *to = cell.boolean ? kCborTrue : kCborFalse;
-      break;
-    case Cell::Kind::integer:
-      return put_integer(to, cell.integer);
-    case Cell::Kind::real: {
-      const auto bits = std::bit_cast<std::uint64_t>(cell.real);
-      *to = kCborDouble;
-      put_be64(to + 1, is_nan(bits) ? kCanonicalNan : bits);
-      return to + kHeadMax;
-    }
-    case Cell::Kind::text:
-      to = put_head(to, kCborText, cell.text_size);
-      std::memcpy(to, rows.text(cell).data(), cell.text_size);
-      return to + cell.text_size;
+// Writes any cell but a text.
+inline std::uint8_t* put_cell(std::uint8_t* to, const Cell& cell) {
+  if (cell.kind == Cell::Kind::integer) return put_integer(to, cell.integer);
+  if (cell.kind == Cell::Kind::real) {
+    const auto bits = std::bit_cast<std::uint64_t>(cell.real);
+    *to = kCborDouble;
+    put_be64(to + 1, is_nan(bits) ? kCanonicalNan : bits);
+    return to + kHeadMax;
   }
+  // One more test of equality would make compilers use a jump table, which is slow in many VMs.
+  *to = cell.kind < Cell::Kind::boolean ? kCborNull : cell.boolean ? kCborTrue : kCborFalse;
   return to + 1;
 }
 }  // namespace
 
 void CborWriter::rows(const Rows& rows, std::int64_t base) {
+  // A copy of a fixed size needs no call and no branch.
+  constexpr std::size_t kShortText = 32;
+  // After a check, the buffer has room for one cell or for the start of a row.
+  std::array<std::uint8_t, 2048> buffer;
+  const std::uint8_t* const full = buffer.data() + buffer.size() - (kHeadMax + kShortText);
+  std::uint8_t* to = buffer.data();
+  const auto flush = [&](std::uint8_t* end) {
+    out_.insert(out_.end(), buffer.data(), end);
+    return buffer.data();
+  };
   const std::size_t fields = rows.fields();
-  std::size_t used = out_.size();
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    std::size_t room = (fields + 2) * kHeadMax;
-    for (std::size_t f = 0; f < fields; ++f) room += rows.cell(row, f).text_size;
-    // Grow in steps, so that most rows need no call of resize().
-    if (out_.size() < used + room)
-      out_.resize(used + room + (row + 1 < rows.size() ? std::size_t{1024} : 0));
-    std::uint8_t* to = put_head(out_.data() + used, kCborArray, fields + 1);
-    to = put_integer(to, wrapping_sub(rows.time(row), base));
-    for (std::size_t f = 0; f < fields; ++f) to = put_cell(to, rows, rows.cell(row, f));
-    used = static_cast<std::size_t>(to - out_.data());
+  const ByteView texts = as_bytes(RowParts::text(rows));
+  const Cell* cell = RowParts::cells(rows).data();
+  for (const std::int64_t time : rows.times()) {
+    if (to > full) to = flush(to);
+    to = put_integer(put_head(to, kCborArray, fields + 1), wrapping_sub(time, base));
+    for (const Cell* const end = cell + fields; cell != end; ++cell) {
+      if (to > full) to = flush(to);
+      if (cell->kind != Cell::Kind::text) {
+        to = put_cell(to, *cell);
+        continue;
+      }
+      const auto offset = static_cast<std::size_t>(cell->text_offset);
+      const std::size_t size = cell->text_size;
+      const std::uint8_t* const text = texts.data() + offset;
+      to = put_head(to, kCborText, size);
+      if (size > kShortText) {
+        to = flush(to);
+        out_.insert(out_.end(), text, text + size);
+        continue;
+      }
+      if (offset + kShortText <= texts.size()) {
+        std::memcpy(to, text, kShortText);
+      } else {
+        copy_bytes(to, text, size);
+      }
+      to += size;
+    }
   }
-  out_.resize(used);
+  flush(to);
 }
 
 void CborWriter::array(std::uint64_t items) {

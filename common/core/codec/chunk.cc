@@ -4,9 +4,10 @@
 
 #include <algorithm>
 
-#include "common/base/owned.h"
-#include "common/core/codec/columns.h"
+#include "common/core/codec/column_writer.h"
+#include "common/core/codec/compression.h"
 #include "common/core/codec/segment_codec.h"
+#include "common/core/codec/small_arrays.h"
 #include "common/core/codec/wrapping.h"
 #include "common/core/log/limits.h"
 
@@ -15,14 +16,37 @@ namespace dunlin {
 namespace {
 
 constexpr std::uint64_t kColumnBytesMax = 64 << 20;
-constexpr std::size_t kCompressedColumnMin = 160;
 
 // A column's head is its size times 4, plus these flags.
 constexpr std::uint64_t kCompressedFlag = 1, kScaledFlag = 2;
 constexpr std::array<double, 10> kScales = {1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9};
 
 std::int64_t unscaled_bits(std::int64_t mantissa, std::size_t decimals) {
-  return std::bit_cast<std::int64_t>(static_cast<double>(mantissa) / kScales[decimals]);
+  const auto whole = static_cast<double>(mantissa);
+  return std::bit_cast<std::int64_t>(decimals == 0 ? whole : whole / kScales[decimals]);
+}
+
+// Applies unscaled_bits() to each mantissa.
+void unscale(std::span<const std::int64_t> mantissas, std::size_t decimals, std::int64_t* to) {
+  // Adding an integer of 52 bits to the bits of this number converts it exactly. Unlike a cast,
+  // that works in the vector registers of every processor, and so does the division then.
+  constexpr double kOffset = 0x1.8p52;
+  constexpr std::size_t kStep = 8;
+  const double scale = kScales[decimals];
+  std::size_t i = 0;
+  for (; i + kStep <= mantissas.size(); i += kStep) {
+    std::array<std::int64_t, kStep> bits;
+    std::uint64_t large = 0;
+    for (std::size_t k = 0; k < kStep; ++k) {
+      const std::uint64_t mantissa = to_unsigned(mantissas[i + k]);
+      large |= mantissa + (1ULL << 51);
+      const double sum = std::bit_cast<double>(mantissa + std::bit_cast<std::uint64_t>(kOffset));
+      bits[k] = std::bit_cast<std::int64_t>((sum - kOffset) / scale);
+    }
+    if (large >> 52 != 0) break;
+    std::memcpy(to + i, bits.data(), sizeof bits);
+  }
+  for (; i < mantissas.size(); ++i) to[i] = unscaled_bits(mantissas[i], decimals);
 }
 
 // Returns the integer that gives exactly these bits when it is divided by 10^decimals.
@@ -33,52 +57,172 @@ std::optional<std::int64_t> scaled_real(std::int64_t bits, std::size_t decimals)
   return unscaled_bits(mantissa, decimals) == bits ? std::optional(mantissa) : std::nullopt;
 }
 
-// Most doubles of sensors have only a few decimals, and then take far fewer bits as integers. If a
-// column has such doubles and no integers, turns them into integers and returns their decimals.
-std::optional<std::size_t> scale_reals(CellColumn& cells) {
-  if (cells.reals.empty() || !cells.integers.empty()) return std::nullopt;
+// Most doubles of sensors have only a few decimals, and then take far fewer bits as integers.
+// Returns the fewest decimals that suit all `reals`, if there are any, and fills `mantissas`.
+std::optional<std::size_t> scale_reals(std::span<const std::int64_t> reals,
+                                       std::span<std::int64_t> mantissas) {
+  std::size_t refused = 0;  // the real that did not suit the last try, and is checked first
   for (std::size_t decimals = 0; decimals < kScales.size(); ++decimals) {
-    for (const std::int64_t bits : cells.reals) {
-      const std::optional<std::int64_t> mantissa = scaled_real(bits, decimals);
+    if (!scaled_real(reals[refused], decimals)) continue;
+    for (refused = 0; refused < reals.size(); ++refused) {
+      const std::optional<std::int64_t> mantissa = scaled_real(reals[refused], decimals);
       if (!mantissa) break;
-      cells.integers.push_back(*mantissa);
+      mantissas[refused] = *mantissa;
     }
-    if (cells.integers.size() == cells.reals.size()) {
-      cells.reals.clear();
-      std::ranges::replace(cells.tags, CellTag::real, CellTag::integer);
-      return decimals;
-    }
-    cells.integers.clear();
+    if (refused == reals.size()) return decimals;
   }
   return std::nullopt;
 }
 
-// Each column is compressed alone, so that a query inflates only the columns that it reads.
-void append_column(CellColumn& cells, std::size_t rows, Bytes& out) {
-  const std::optional<std::size_t> decimals = scale_reals(cells);
-  const EncodedColumns plain = encode_cells(cells, rows);
-  Bytes packed;
-  if (plain.bytes.size() >= kCompressedColumnMin) packed = compress_columns(plain);
-  const bool compressed = !packed.empty() && packed.size() < plain.bytes.size() / 16 * 15;
-  const Bytes& bytes = compressed ? packed : plain.bytes;
-  const std::uint64_t size = bytes.size() + (decimals ? 1 : 0);
-  append_varint(out, size * 4 + (compressed ? kCompressedFlag : 0) + (decimals ? kScaledFlag : 0));
-  if (decimals) out.push_back(static_cast<std::uint8_t>(*decimals));
-  out.insert(out.end(), bytes.begin(), bytes.end());
-}
+// Selects the elements of an array that belong to the readings of a chunk.
+class Places {
+ public:
+  // `places` must not be empty, and must outlive the object.
+  explicit Places(std::span<const std::uint32_t> places) : places_(places) {
+    for (std::size_t i = 1; adjacent_ && i < places.size(); ++i)
+      adjacent_ = places[i] == places[0] + i;
+  }
 
-std::size_t place_in(const ChunkRows& rows, const ChunkRows::Column& column, std::size_t row) {
-  return column.by_group ? rows.groups[row] : row;
-}
+  // Returns the selected elements. Copies them to `buffer` unless they are adjacent in `all`.
+  template <typename T>
+  std::span<const T> of(const std::vector<T>& all, std::vector<T>& buffer) const {
+    if (adjacent_) return std::span(all).subspan(places_[0], places_.size());
+    buffer.resize(places_.size());
+    std::ranges::transform(places_, buffer.data(),
+                           [from = all.data()](std::uint32_t at) { return from[at]; });
+    return buffer;
+  }
 
-bool has_one_text(const ChunkRows& all, const ChunkRows::Column& column,
-                  std::span<const std::uint32_t> rows) {
-  const std::int64_t first = column.values[place_in(all, column, rows.front())];
-  return std::ranges::all_of(rows, [&](std::uint32_t row) {
-    const std::size_t at = place_in(all, column, row);
-    return column.tags[at] == CellTag::text && column.values[at] == first;
-  });
-}
+ private:
+  std::span<const std::uint32_t> places_;
+  bool adjacent_ = true;
+};
+
+// Appends the columns of one chunk, which share their buffers.
+class ChunkEncoder {
+ public:
+  ChunkEncoder(const ChunkRows& all, std::span<const std::uint32_t> rows, Bytes& out)
+      : all_(all), rows_(rows), out_(out) {}
+
+  void encode() {
+    constexpr std::size_t kSmallColumnBytes = 256;
+    plain_.bytes.reserve(kSmallColumnBytes);
+    append_integers(rows_.of(all_.times, values_));
+    const std::span<const std::int64_t> entries = rows_.of(all_.entries, values_);
+    append_integers(entries);
+    append_ranks(entries);
+    std::optional<Places> groups;
+    std::optional<std::uint32_t> one_group;  // the group of all readings, if they have the same
+    std::vector<std::uint32_t> groups_buffer;
+    for (const ChunkRows::Column& column : all_.columns) {
+      if (column.by_group && !groups) {
+        const std::span<const std::uint32_t> each = rows_.of(all_.groups, groups_buffer);
+        one_group = all_equal(each) ? std::optional(each[0]) : std::nullopt;
+        groups.emplace(each);
+      }
+      if (column.by_group && one_group && column.tags[*one_group] == CellTag::text) {
+        append_text(column.values[*one_group]);
+        continue;
+      }
+      const Places& places = column.by_group ? *groups : rows_;
+      append_field(places.of(column.tags, tags_), places.of(column.values, values_));
+    }
+  }
+
+ private:
+  void append_integers(std::span<const std::int64_t> values) {
+    const auto tag = static_cast<std::int64_t>(CellTag::integer);
+    append({.tags = {&tag, 1}, .integers = values});
+  }
+
+  // The column has the differences to the ranks that readings in the order of time would have.
+  void append_ranks(std::span<const std::int64_t> entries) {
+    IntColumn buffer;
+    const std::span<const std::int64_t> ranks = rows_.of(all_.ranks, buffer);
+    const std::span<std::int64_t> differences = cells_.take(ranks.size());
+    differences[0] = ranks[0];
+    for (std::size_t i = 1; i < ranks.size(); ++i) {
+      const bool follows = entries[i] == entries[i - 1];
+      differences[i] = wrapping_sub(ranks[i], follows ? wrapping_add(ranks[i - 1], 1) : 0);
+    }
+    append_integers(differences);
+  }
+
+  // A column of one text, such as a tag, has the same bytes for any number of readings.
+  void append_text(std::int64_t index) {
+    const auto tag = static_cast<std::int64_t>(CellTag::text);
+    const std::int64_t first = 0;
+    const TextDictionary::Item item{all_.texts[static_cast<std::size_t>(index)]};
+    append({.tags = {&tag, 1}, .texts = {&first, 1}, .dictionary = {&item, 1}});
+  }
+
+  void append_field(std::span<const CellTag> tags, std::span<const std::int64_t> values) {
+    if (all_equal(tags)) {
+      const auto tag = static_cast<std::int64_t>(tags[0]);
+      if (tags[0] == CellTag::integer) return append_integers(values);
+      if (tags[0] == CellTag::real) return append({.tags = {&tag, 1}, .reals = values});
+      if (tags[0] != CellTag::text) return append({.tags = {&tag, 1}});
+      if (all_equal(values)) return append_text(values[0]);
+    }
+    FieldCollector cells(tags.size(), cells_, dictionary_);
+    for (std::size_t i = 0; i < tags.size(); ++i) {
+      if (tags[i] == CellTag::integer) {
+        cells.add_integer(values[i]);
+      } else if (tags[i] == CellTag::real) {
+        cells.add_real(values[i]);
+      } else if (tags[i] == CellTag::text) {
+        cells.add_text(all_.texts[static_cast<std::size_t>(values[i])]);
+      } else {
+        cells.add(tags[i]);
+      }
+    }
+    append(cells.cells());
+  }
+
+  // Turns the reals of a column without integers into integers if it can. Returns their decimals.
+  std::optional<std::size_t> scale(FieldCells& cells) {
+    if (cells.reals.empty() || !cells.integers.empty()) return std::nullopt;
+    const std::span<std::int64_t> room = scaled_.take(cells.reals.size() + cells.tags.size());
+    const std::span<std::int64_t> mantissas = room.first(cells.reals.size()),
+                                  tags = room.last(cells.tags.size());
+    const std::optional<std::size_t> decimals = scale_reals(cells.reals, mantissas);
+    if (!decimals) return std::nullopt;
+    std::ranges::replace_copy(cells.tags, tags.begin(), static_cast<std::int64_t>(CellTag::real),
+                              static_cast<std::int64_t>(CellTag::integer));
+    cells.tags = tags;
+    cells.integers = mantissas;
+    cells.reals = {};
+    return decimals;
+  }
+
+  // Each column is compressed alone, so that a query inflates only the columns that it reads.
+  void append(FieldCells cells) {
+    const std::optional<std::size_t> decimals = scale(cells);
+    plain_.bytes.clear();
+    plain_.blocks.clear();
+    writer_.field(cells);
+    Bytes packed;
+    if (plain_.bytes.size() >= kCompressBytesMin) packed = compress_columns(plain_);
+    const bool compressed = !packed.empty() && packed.size() < plain_.bytes.size() / 16 * 15;
+    const Bytes& bytes = compressed ? packed : plain_.bytes;
+    const std::uint64_t size = bytes.size() + (decimals ? 1 : 0);
+    append_varint(out_,
+                  size * 4 + (compressed ? kCompressedFlag : 0) + (decimals ? kScaledFlag : 0));
+    if (decimals) out_.push_back(static_cast<std::uint8_t>(*decimals));
+    out_.insert(out_.end(), bytes.begin(), bytes.end());
+  }
+
+  const ChunkRows& all_;
+  const Places rows_;
+  Bytes& out_;
+  // These hold one column at a time.
+  EncodedColumns plain_;
+  ColumnWriter writer_{plain_};
+  std::vector<CellTag> tags_;
+  IntColumn values_;
+  IntScratch cells_, scaled_;
+  TextDictionary dictionary_;
+};
 
 constexpr std::uint8_t kEmptyColumn[] = {0};
 
@@ -141,13 +285,10 @@ Result<void> ChunkReader::field(CellColumn& out, Bytes& buffer) {
   const std::size_t decimals = scaled ? bytes[0] : 0;
   bytes = bytes.subspan(scaled ? 1 : 0);
   if ((head & kCompressedFlag) != 0) {
-    thread_local const Owned<ZSTD_DCtx, ZSTD_freeDCtx> context(ZSTD_createDCtx());
     const std::uint64_t size = ZSTD_getFrameContentSize(bytes.data(), bytes.size());
     if (size > kColumnBytesMax) return in_.error(Errc::malformed, "size of a column");
     buffer.resize(static_cast<std::size_t>(size));
-    if (ZSTD_decompressDCtx(context.get(), buffer.data(), buffer.size(), bytes.data(),
-                            bytes.size()) != buffer.size())
-      return in_.error(Errc::malformed, "a compressed column");
+    if (!decompress_into(bytes, buffer)) return in_.error(Errc::malformed, "a compressed column");
     bytes = buffer;
   }
   ColumnReader column = ColumnReader::of_field(bytes);
@@ -157,8 +298,7 @@ Result<void> ChunkReader::field(CellColumn& out, Bytes& buffer) {
   out.mantissas.swap(out.integers);
   out.places = static_cast<std::uint8_t>(decimals);
   out.reals.resize(out.mantissas.size());
-  std::ranges::transform(out.mantissas, out.reals.begin(),
-                         [decimals](std::int64_t each) { return unscaled_bits(each, decimals); });
+  unscale(out.mantissas, decimals, out.reals.data());
   if (out.only == CellTag::integer) out.only = CellTag::real;
   std::ranges::replace(out.tags, CellTag::integer, CellTag::real);
   return column.end();
@@ -224,13 +364,18 @@ Result<ChunkRows> ChunkRows::decode(ByteView chunk) {
 }
 
 Result<void> ChunkRows::add_chunk(ChunkReader chunk) {
-  IntColumn numbers, new_ranks;
-  for (IntColumn* const to : {&times, &entries}) {
-    DUNLIN_TRY(chunk.integers(numbers));
-    to->insert(to->end(), numbers.begin(), numbers.end());
+  IntColumn new_times, new_entries, new_ranks;
+  DUNLIN_TRY(chunk.integers(new_times));
+  DUNLIN_TRY(chunk.integers(new_entries));
+  DUNLIN_TRY(chunk.ranks(new_entries, new_ranks));
+  for (const auto& [from, to] : {std::pair(&new_times, &times), std::pair(&new_entries, &entries),
+                                 std::pair(&new_ranks, &ranks)}) {
+    if (to->capacity() == 0) {
+      to->swap(*from);
+    } else {
+      to->insert(to->end(), from->begin(), from->end());
+    }
   }
-  DUNLIN_TRY(chunk.ranks(numbers, new_ranks));
-  ranks.insert(ranks.end(), new_ranks.begin(), new_ranks.end());
   CellColumn cells;
   Bytes buffer;
   for (std::size_t column = 0; column < columns.size(); ++column) {
@@ -253,66 +398,45 @@ void ChunkRows::add_cells(std::size_t column, const CellColumn& cells, std::size
   const std::size_t known = to.tags.size();
   if (cells.only) to.tags.resize(known + rows, *cells.only);
   if (!cells.only) to.tags.insert(to.tags.end(), cells.tags.begin(), cells.tags.end());
+  if (cells.only == CellTag::integer || cells.only == CellTag::real) {
+    const IntColumn& values = cells.only == CellTag::integer ? cells.integers : cells.reals;
+    to.values.insert(to.values.end(), values.data(), values.data() + rows);
+    return;
+  }
+  if (cells.only == CellTag::text && cells.dictionary.size() == 1) {
+    to.values.resize(known + rows, first_text);
+    return;
+  }
   to.values.resize(known + rows);
-  for (std::size_t row = known, integer = 0, real = 0, text = 0; row < known + rows; ++row) {
-    if (to.tags[row] == CellTag::integer) to.values[row] = cells.integers[integer++];
-    if (to.tags[row] == CellTag::real) to.values[row] = cells.reals[real++];
-    if (to.tags[row] == CellTag::text) to.values[row] = first_text + cells.texts[text++];
+  const CellTag* const tags = to.tags.data() + known;
+  std::int64_t* const values = to.values.data() + known;
+  const std::int64_t* integer = cells.integers.data();
+  const std::int64_t* real = cells.reals.data();
+  const std::int64_t* text = cells.texts.data();
+  for (std::size_t row = 0; row < rows; ++row) {
+    if (tags[row] == CellTag::integer) values[row] = *integer++;
+    if (tags[row] == CellTag::real) values[row] = *real++;
+    if (tags[row] == CellTag::text) values[row] = first_text + *text++;
   }
 }
 
 Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
+  constexpr std::size_t kSmallChunkBytes = 256;
   Bytes out;
+  out.reserve(kSmallChunkBytes);
   append_varint(out, shape.stream);
   out.push_back(shape.boot ? 1 : 0);
   if (shape.boot) append_varint(out, *shape.boot);
   append_varint(out, shape.fields);
   append_varint(out, rows.size());
-  CellColumn cells;
-  cells.only = CellTag::integer;
-  for (const IntColumn* numbers : {&times, &entries}) {
-    cells.integers.clear();
-    for (const std::uint32_t row : rows) cells.integers.push_back((*numbers)[row]);
-    append_column(cells, rows.size(), out);
-  }
-  for (std::size_t i = 0; i < rows.size(); ++i) {
-    const bool follows = i > 0 && entries[rows[i]] == entries[rows[i - 1]];
-    cells.integers[i] =
-        wrapping_sub(ranks[rows[i]], follows ? wrapping_add(ranks[rows[i - 1]], 1) : 0);
-  }
-  append_column(cells, rows.size(), out);
-  cells.only.reset();
-  for (const Column& column : columns) {
-    cells.tags.clear();
-    cells.integers.clear();
-    cells.reals.clear();
-    cells.texts.clear();
-    cells.dictionary.clear();
-    // A column of one text, such as a tag, has the same bytes for any number of readings.
-    const std::span<const std::uint32_t> differing =
-        has_one_text(*this, column, rows) ? rows.first(1) : rows;
-    std::int64_t last_text = -1;
-    for (const std::uint32_t row : differing) {
-      const std::size_t at = place_in(*this, column, row);
-      const CellTag tag = column.tags[at];
-      const std::int64_t value = column.values[at];
-      cells.tags.push_back(tag);
-      if (tag == CellTag::integer) cells.integers.push_back(value);
-      if (tag == CellTag::real) cells.reals.push_back(value);
-      if (tag != CellTag::text) continue;
-      if (std::exchange(last_text, value) != value)
-        cells.dictionary.emplace_back(texts[static_cast<std::size_t>(value)]);
-      cells.texts.push_back(std::ssize(cells.dictionary) - 1);
-    }
-    append_column(cells, differing.size(), out);
-  }
+  ChunkEncoder(*this, rows, out).encode();
   return out;
 }
 
 void ChunkRows::copy_row(std::size_t row, Rows& out) const {
   out.begin_row(times[row]);
   for (const Column& column : columns) {
-    const std::size_t at = place_in(*this, column, row);
+    const std::size_t at = column.by_group ? groups[row] : row;
     const std::int64_t value = column.values[at];
     switch (column.tags[at]) {
       case CellTag::missing:

@@ -156,12 +156,12 @@ Result<ColumnReader::Kinds> ColumnReader::read_tags(std::size_t rows, CellColumn
     count(*out.only, rows);
     return kinds;
   }
-  IntColumn tags;
+  IntColumn& tags = out.integers;  // free until the integers are read
   DUNLIN_TRY(read_below(tags, rows, kTags, "tag"));
-  out.tags.reserve(rows);
-  for (const std::int64_t tag : tags) {
-    out.tags.push_back(static_cast<CellTag>(tag));
-    count(out.tags.back(), 1);
+  out.tags.resize(rows);
+  for (CellTag* to = out.tags.data(); const std::int64_t tag : tags) {
+    *to++ = static_cast<CellTag>(tag);
+    count(static_cast<CellTag>(tag), 1);
   }
   return kinds;
 }
@@ -251,23 +251,38 @@ Result<void> ColumnReader::read_texts(CellColumn& out, std::size_t count) {
   if (count == 0) return {};
   DUNLIN_ASSIGN(const std::uint64_t size, in_.varint());
   if (size > count) return malformed("dictionary larger than its column");
-  IntColumn sizes;
+  IntColumn& sizes = out.texts;  // free until the indices are read
+  sizes.reserve(count);
   DUNLIN_TRY(
       read_below(sizes, static_cast<std::size_t>(size), kSegmentDecodedBytesMax, "text size"));
-  for (const std::int64_t bytes : sizes) {
+  out.dictionary.resize(sizes.size());
+  for (std::string_view* to = out.dictionary.data(); const std::int64_t bytes : sizes) {
     DUNLIN_ASSIGN(const ByteView text, in_.bytes(to_unsigned(bytes)));
     if (!is_utf8(as_text(text))) return malformed("text is not UTF-8");
-    out.dictionary.push_back(as_text(text));
+    *to++ = as_text(text);
   }
-  DUNLIN_TRY(read_below(out.texts, count, size, "dictionary index"));
+  // A tag has one text in all readings of a chunk. Its indices are the constant 0.
+  constexpr std::uint8_t kAllZero[] = {static_cast<std::uint8_t>(IntMode::constant), 0};
+  if (size == 1 && in_.left() >= 2 && std::ranges::equal(in_.rest().first(2), kAllZero)) {
+    in_.skip(2);
+    out.texts.clear();
+    out.texts.resize(count);
+    return spend(count, out.dictionary[0].size());
+  }
+  out.texts.resize(count);
+  DUNLIN_TRY(read_ints(in_, out.texts));
   std::size_t used = 0;
   std::uint64_t text_bytes = 0;
+  bool ordered = true;
+  const std::span<const std::string_view> dictionary(out.dictionary);
   for (const std::int64_t index : out.texts) {
+    if (to_unsigned(index) >= size) return malformed("dictionary index");
     const auto entry = static_cast<std::size_t>(index);
-    if (entry > used) return malformed("dictionary out of order");
-    if (entry == used) ++used;
-    text_bytes += out.dictionary[entry].size();
+    ordered &= entry <= used;
+    used = std::max(used, entry + 1);
+    text_bytes += dictionary[entry].size();
   }
+  if (!ordered) return malformed("dictionary out of order");
   DUNLIN_TRY(spend(text_bytes, 1));
   if (used != size) return malformed("a dictionary entry that is not used");
   return {};
@@ -302,7 +317,7 @@ Result<void> ColumnReader::skip_texts(std::size_t count) {
   if (count == 0) return {};
   DUNLIN_ASSIGN(const std::uint64_t size, in_.varint());
   if (size > count) return malformed("dictionary larger than its column");
-  IntColumn sizes;
+  IntColumn& sizes = skipped_.texts;
   DUNLIN_TRY(
       read_below(sizes, static_cast<std::size_t>(size), kSegmentDecodedBytesMax, "text size"));
   for (const std::int64_t bytes : sizes) DUNLIN_TRY(in_.bytes(to_unsigned(bytes)));

@@ -386,7 +386,13 @@ Bytes encode_entry(const Entry& entry) {
 }
 
 Hash entry_digest(const Entry& entry, Bytes& scratch) {
+  std::size_t estimate = 64;
+  for (const Op& op : entry.ops) {
+    if (const auto* samples = std::get_if<Samples>(&op))
+      estimate += 32 + samples->rows.size() * (samples->rows.fields() + 1) * 10;
+  }
   scratch.clear();
+  scratch.reserve(std::min(estimate, kEntryBytesMax));
   encode_entry_to(entry, scratch);
   return sha256(scratch);
 }

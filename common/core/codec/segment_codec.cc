@@ -1,16 +1,15 @@
 #include "common/core/codec/segment_codec.h"
 
-#define ZSTD_STATIC_LINKING_ONLY  // for ZSTD_c_literalCompressionMode
 #include <zstd.h>
 
 #include <algorithm>
 #include <limits>
 #include <string>
 
-#include "common/base/check.h"
-#include "common/base/owned.h"
+#include "common/base/row_parts.h"
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/columns.h"
+#include "common/core/codec/compression.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/lineage.h"
 #include "common/core/codec/table_ops.h"
@@ -22,12 +21,6 @@ namespace dunlin {
 namespace {
 
 constexpr std::uint64_t kSegmentItems = 12;
-// Payloads below this size are too small for zstd to shrink.
-constexpr std::size_t kCompressBytesMin = 160;
-constexpr int kCompressLevel = 1;
-// The zstd level for columns of numbers. At this level zstd finds only long repeats. Short repeats
-// in noisy numbers are accidents, and encoding them takes more bits than Huffman codes.
-constexpr int kCompressNumbersLevel = -512;
 
 struct Payload {
   PayloadCodec codec;
@@ -35,42 +28,11 @@ struct Payload {
   Bytes bytes;
 };
 
-Bytes compress(const EncodedColumns& columns) {
-  thread_local const Owned<ZSTD_CCtx, ZSTD_freeCCtx> context(ZSTD_createCCtx());
-  const std::size_t size = columns.bytes.size();
-  std::size_t numbers = 0;
-  for (const auto& block : columns.blocks) numbers += block.end - block.begin;
-  const auto set = [](ZSTD_cParameter parameter, int value) {
-    return !ZSTD_isError(ZSTD_CCtx_setParameter(context.get(), parameter, value));
-  };
-  // The level for numbers needs this experimental parameter, which a later libzstd may refuse.
-  const bool has_huffman = set(ZSTD_c_literalCompressionMode, ZSTD_ps_enable);
-  DUNLIN_CHECK(set(ZSTD_c_compressionLevel,
-                   has_huffman && numbers > size / 8 * 7 ? kCompressNumbersLevel : kCompressLevel));
-  ZSTD_CCtx_setPledgedSrcSize(context.get(), size);
-
-  constexpr std::size_t kBlockHeader = 3;
-  Bytes packed(ZSTD_compressBound(size) + 2 * kBlockHeader * columns.blocks.size());
-  ZSTD_outBuffer out{packed.data(), packed.size(), 0};
-  ZSTD_inBuffer in{columns.bytes.data(), 0, 0};
-  const auto compress_to = [&](std::size_t end, ZSTD_EndDirective directive) {
-    in.size = end;
-    DUNLIN_CHECK(ZSTD_compressStream2(context.get(), &out, &in, directive) == 0);
-  };
-  for (const auto& block : columns.blocks) {
-    compress_to(block.begin, ZSTD_e_flush);
-    compress_to(block.end, ZSTD_e_flush);
-  }
-  compress_to(size, ZSTD_e_end);
-  packed.resize(out.pos);
-  return packed;
-}
-
 Payload encode_payload(std::span<const Entry> entries) {
   EncodedColumns columns = encode_columns(entries);
   const std::size_t size = columns.bytes.size();
   if (size >= kCompressBytesMin) {
-    Bytes packed = compress(columns);
+    Bytes packed = compress_columns(columns);
     if (packed.size() < size) return {PayloadCodec::columns_zstd, size, std::move(packed)};
   }
   return {PayloadCodec::columns, size, std::move(columns.bytes)};
@@ -87,8 +49,7 @@ Result<Bytes> inflate_payload(const SegmentHeader& header) {
     return {Errc::malformed, "the payload is not one zstd frame of the size that the segment says"};
   }
   Bytes plain(static_cast<std::size_t>(header.payload_size));
-  const std::size_t n = ZSTD_decompress(plain.data(), plain.size(), packed.data(), packed.size());
-  if (ZSTD_isError(n) || n != plain.size()) {
+  if (!decompress_into(packed, plain)) {
     return {Errc::malformed, "the payload does not decompress to the size that the segment says"};
   }
   return plain;
@@ -118,14 +79,17 @@ void summarize(std::span<const Entry> entries, SegmentInfo& info) {
       if (info.streams.empty() || info.streams.back() != samples->stream)
         info.streams.push_back(samples->stream);
       if (samples->rows.empty()) continue;
-      const auto [low, high] =
-          std::minmax_element(samples->rows.times().begin(), samples->rows.times().end());
+      std::int64_t low = samples->rows.time(0), high = low;
+      for (const std::int64_t time : samples->rows.times()) {
+        low = std::min(low, time);
+        high = std::max(high, time);
+      }
       if (samples->boot) {
-        if (info.boots.size() <= kBootSpansMax) note_boot(*samples->boot, *low, *high, info);
+        if (info.boots.size() <= kBootSpansMax) note_boot(*samples->boot, low, high, info);
         continue;
       }
-      info.time_min = timed ? std::min(info.time_min, *low) : *low;
-      info.time_max = timed ? std::max(info.time_max, *high) : *high;
+      info.time_min = timed ? std::min(info.time_min, low) : low;
+      info.time_max = timed ? std::max(info.time_max, high) : high;
       timed = true;
     }
   }
@@ -143,10 +107,8 @@ std::size_t text_bytes_of(const Entry& entry) {
   std::size_t bytes = 0;
   for (const Op& op : entry.ops) {
     const auto* samples = std::get_if<Samples>(&op);
-    for (std::size_t row = 0; samples != nullptr && row < samples->rows.size(); ++row) {
-      for (std::size_t f = 0; f < samples->rows.fields(); ++f)
-        bytes += samples->rows.cell(row, f).text_size;
-    }
+    if (samples == nullptr) continue;
+    for (const Cell& cell : RowParts::cells(samples->rows)) bytes += cell.text_size;
   }
   return bytes;
 }
@@ -201,10 +163,6 @@ Bytes encode_segment(const SegmentHeader& header) {
   w.bytes(header.payload);
   w.bytes(header.signature);
   return out;
-}
-
-Bytes compress_columns(const EncodedColumns& columns) {
-  return compress(columns);
 }
 
 Result<ChainLink> Chain::add(Entry entry, const Hash& before) {
