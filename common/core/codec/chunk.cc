@@ -209,7 +209,7 @@ class ChunkEncoder {
     append_varint(out_,
                   size * 4 + (compressed ? kCompressedFlag : 0) + (decimals ? kScaledFlag : 0));
     if (decimals) out_.push_back(static_cast<std::uint8_t>(*decimals));
-    out_.insert(out_.end(), bytes.begin(), bytes.end());
+    out_.insert(out_.end(), bytes.data(), bytes.data() + bytes.size());
   }
 
   const ChunkRows& all_;

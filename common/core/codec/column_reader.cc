@@ -156,7 +156,7 @@ Result<ColumnReader::Kinds> ColumnReader::read_tags(std::size_t rows, CellColumn
     count(*out.only, rows);
     return kinds;
   }
-  IntColumn& tags = out.integers;  // free until the integers are read
+  IntColumn tags;
   DUNLIN_TRY(read_below(tags, rows, kTags, "tag"));
   out.tags.resize(rows);
   for (CellTag* to = out.tags.data(); const std::int64_t tag : tags) {

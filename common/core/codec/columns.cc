@@ -133,12 +133,15 @@ class Encoder {
   }
 
   FieldCells gather(std::span<const Samples* const> ops, std::size_t rows, std::size_t field) {
+    constexpr std::size_t kRowsAhead = 24;
     FieldCollector out(rows, scratch_, dictionary_);
     for (const Samples* op : ops) {
       const Cell* const cells = RowParts::cells(op->rows).data();
       const char* const text = RowParts::text(op->rows).data();
       const std::size_t fields = op->rows.fields(), end = op->rows.size() * fields;
       for (std::size_t at = field; at < end; at += fields) {
+        // The cells of a field lie far apart, and waiting for each would double the time.
+        __builtin_prefetch(cells + std::min(at + kRowsAhead * fields, end));
         const Cell& cell = cells[at];
         if (cell.kind == Cell::Kind::integer) {
           out.add_integer(cell.integer);
@@ -256,9 +259,10 @@ class Decoder {
       op.stream = columns.stream;
       if (columns.has_boot) op.boot = to_unsigned(common_.boots[i]);
       op.rows = Rows(static_cast<std::size_t>(columns.fields));
-      op.rows.resize(static_cast<std::size_t>(common_.counts[i]));
-      std::copy_n(common_.times.data() + at, op.rows.size(), RowParts::times(op.rows).data());
-      at += op.rows.size();
+      const auto rows = static_cast<std::size_t>(common_.counts[i]);
+      RowParts::times(op.rows).assign(common_.times.data() + at, common_.times.data() + at + rows);
+      RowParts::cells(op.rows).assign(rows * op.rows.fields(), Cell());
+      at += rows;
       op.base = wrapping_add(common_.bases[i], base_anchor(op));
     }
     if (common_.times.empty()) return {};

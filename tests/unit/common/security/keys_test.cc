@@ -160,6 +160,18 @@ TEST_F(Verifiers, AcceptOnlyMessagesThatTheKeySigned) {
   }
 }
 
+TEST_F(Verifiers, AlternateBetweenAValidAndAnInvalidKey) {
+  const Signature signature = key_->sign(as_bytes("sample")).value();
+  Bytes off_the_curve = key_->public_key();
+  off_the_curve.back() ^= 1;
+  for_each([&](Verifier& verifier) {
+    for (const bool valid : {true, true, false, false, true}) {
+      const Bytes& key = valid ? key_->public_key() : off_the_curve;
+      EXPECT_EQ(verifier.verify(key, as_bytes("sample"), signature).ok(), valid);
+    }
+  });
+}
+
 TEST_F(Verifiers, RefuseEveryFlippedBitOfASignature) {
   const Bytes bytes(sample_.begin(), sample_.end());
   test::for_each_flip(bytes, [&](const Bytes& flipped, std::size_t) {

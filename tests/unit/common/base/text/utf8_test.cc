@@ -23,6 +23,18 @@ TEST(Utf8, RefusesWhatRfc3629Excludes) {
   }
 }
 
+TEST(Utf8, ChecksEveryByteOfALongText) {
+  for (std::size_t size = 1; size < 40; ++size) {
+    for (std::size_t at = 0; at < size; ++at) {
+      std::string text(size, 'a');
+      EXPECT_TRUE(is_utf8(text));
+      text[at] = '\x80';
+      EXPECT_FALSE(is_utf8(text)) << size << " " << at;
+      EXPECT_TRUE(is_utf8(text.insert(at, "\xc2"))) << size << " " << at;
+    }
+  }
+}
+
 TEST(Utf8, RefusesSequencesThatEndEarlyOrGoWrong) {
   for (const auto text : {"\xc3"sv, "\xe2\x82"sv, "\xf0\x9f\x90"sv, "a\xc3"sv, "\xc3("sv,
                           "\xe2(\xac"sv, "\xe2\x82("sv, "\xf0\x9f\x90("sv}) {

@@ -250,6 +250,45 @@ TEST(Cbor, WritesEveryNanAsTheCanonicalOne) {
   }
 }
 
+TEST(Cbor, WritesRowsAsItWritesTheirItems) {
+  for (std::uint64_t seed = 0; seed < 40; ++seed) {
+    Random random(seed);
+    Rows rows(1 + random.below(9));
+    Bytes expected, written;
+    CborWriter items(expected);
+    for (std::uint64_t left = random.below(200); left > 0; --left) {
+      const auto time = static_cast<std::int64_t>(random.next() >> (1 + random.below(63)));
+      rows.begin_row(time);
+      items.array(rows.fields() + 1);
+      items.integer(time - 77);
+      for (std::size_t field = 0; field < rows.fields(); ++field) {
+        const std::int64_t number = static_cast<std::int64_t>(random.next()) >> random.below(64);
+        const std::uint64_t kind = random.below(6);
+        if (kind == 0) {
+          rows.add_missing();
+          items.null();
+        } else if (kind == 1) {
+          rows.add_boolean(number < 0);
+          items.boolean(number < 0);
+        } else if (kind == 2) {
+          rows.add_integer(number);
+          items.integer(number);
+        } else if (kind == 3) {
+          rows.add_real(std::bit_cast<double>(number));
+          items.real(std::bit_cast<double>(number));
+        } else {
+          std::string text(random.below(random.below(99) == 0 ? 3000 : 40), ' ');
+          for (char& each : text) each = static_cast<char>(random.below(128));
+          rows.add_text(text);
+          items.text(text);
+        }
+      }
+    }
+    CborWriter(written).rows(rows, 77);
+    ASSERT_EQ(written, expected) << seed;
+  }
+}
+
 TEST(Cbor, ErrorsNameTheOffset) {
   const Bytes bytes = hex("8201a0");
   CborReader r(bytes);

@@ -4,7 +4,9 @@
 
 #include <numeric>
 
+#include "common/base/random.h"
 #include "common/core/codec/checksum.h"
+#include "common/core/codec/columns.h"
 #include "common/storage/history/history_records.h"
 #include "tests/support/vectors/golden.h"
 #include "tests/support/vectors/samples.h"
@@ -93,6 +95,75 @@ TEST(Chunk, DoublesWithFewDigitsTakeAsLittleRoomAsDecimals) {
     decimals.add_integer(hundredths);
   }
   EXPECT_EQ(chunk_of(doubles).size(), chunk_of(decimals).size() + 1);
+}
+
+// Makes readings whose first field depends only on the row modulo 3. Each other field has one type,
+// or all types.
+Rows random_readings(Random& random, std::size_t count) {
+  Rows rows(4);
+  const std::uint64_t kinds[] = {random.below(7), random.below(7), random.below(7)};
+  for (std::size_t row = 0; row < count; ++row) {
+    rows.begin_row(static_cast<std::int64_t>(row));
+    rows.add_text(std::string(row % 3, 'g'));
+    for (const std::uint64_t of_field : kinds) {
+      const std::uint64_t kind = of_field == 6 ? random.below(6) : of_field;
+      const std::int64_t number = unzigzag(random.below(300));
+      if (kind == 0) rows.add_missing();
+      if (kind == 1) rows.add_integer(number);
+      if (kind == 2) rows.add_real(static_cast<double>(number) / (row < 5 ? 1 : 100));
+      if (kind == 3) rows.add_real(static_cast<double>(number) / 3);
+      if (kind == 4) rows.add_boolean(number < 0);
+      if (kind == 5) rows.add_text(std::to_string(number / 100));
+    }
+  }
+  return rows;
+}
+
+TEST(Chunk, TheBytesDependOnlyOnTheSelectedReadings) {
+  for (std::uint64_t seed = 0; seed < 200; ++seed) {
+    Random random(seed);
+    const Rows rows = random_readings(random, 3 + random.below(120));
+    ChunkRows all = ChunkRows::decode(chunk_of(rows)).value();
+    Rows selected(rows.fields());
+    std::vector<std::uint32_t> order;
+    for (std::size_t row = random.below(3); row < rows.size(); row += 1 + seed % 3) {
+      all.ranks[row] = std::ssize(order);
+      order.push_back(static_cast<std::uint32_t>(row));
+      selected.add_row(rows, row);
+    }
+    const Bytes chunk = all.encode(order);
+    ASSERT_EQ(chunk, chunk_of(selected)) << seed;
+    all.columns[0].by_group = true;
+    for (std::uint32_t row = 0; row < rows.size(); ++row) all.groups.push_back(row % 3);
+    ASSERT_EQ(all.encode(order), chunk) << seed;
+
+    ChunkRows twice = ChunkRows::decode(chunk).value();
+    ASSERT_TRUE(twice.add_chunk(ChunkReader::open(chunk).value()).ok());
+    for (const std::size_t first : {std::size_t{0}, order.size()}) {
+      Rows again(rows.fields());
+      for (std::size_t row = 0; row < order.size(); ++row) twice.copy_row(first + row, again);
+      ASSERT_TRUE(again == selected) << seed;
+    }
+  }
+}
+
+TEST(Chunk, MantissasOfAnySizeAreDividedExactly) {
+  for (int bits = 0; bits < 63; ++bits) {
+    CellColumn cells;
+    cells.only = CellTag::integer;
+    for (std::int64_t i = 0; i < 19; ++i)
+      cells.integers.push_back(((std::int64_t{1} << bits) + i - 9) * (i % 2 == 0 ? 1 : -1));
+    const Bytes column = encode_cells(cells, 19).bytes;
+    Bytes chunk = {1, 0, 1, 19};
+    append_varint(chunk, (column.size() + 1) * 4 + 2);  // a scaled column
+    chunk.push_back(2);                                 // its decimals
+    chunk.insert(chunk.end(), column.begin(), column.end());
+    CellColumn read;
+    Bytes buffer;
+    ASSERT_TRUE(ChunkReader::open(chunk)->field(read, buffer).ok());
+    for (std::size_t i = 0; i < 19; ++i)
+      ASSERT_EQ(std::bit_cast<double>(read.reals[i]), static_cast<double>(cells.integers[i]) / 100);
+  }
 }
 
 TEST(Chunk, EveryTruncationIsRefusedAndNoFlippedBitOverflows) {

@@ -5,10 +5,13 @@
 
 #include <bit>
 #include <limits>
+#include <map>
 #include <string>
 
 #include "common/base/random.h"
+#include "common/base/row_parts.h"
 #include "common/core/codec/entry_codec.h"
+#include "common/core/codec/text_dictionary.h"
 #include "common/core/codec/varint.h"
 #include "common/core/log/limits.h"
 
@@ -263,6 +266,51 @@ TEST(Columns, RoundTripsLargeBatches) {
   expect_round_trip(greenhouse(1000, 1));
   expect_round_trip(greenhouse(40, 25));
   expect_round_trip(greenhouse(7, 1000));
+}
+
+// Returns texts of each size up to 40 that differ in one byte at any place, in a random order.
+std::vector<std::string> similar_texts(std::uint64_t seed, std::size_t count) {
+  Random random(seed);
+  std::vector<std::string> texts(count);
+  for (std::string& text : texts) {
+    text.resize(random.below(41));
+    if (!text.empty()) text[random.below(text.size())] = static_cast<char>(random.below(3));
+  }
+  return texts;
+}
+
+TEST(Columns, TheDictionaryNumbersDistinctTextsByTheirFirstUse) {
+  TextDictionary dictionary;
+  for (const std::size_t count : {1U, 5000U, 2U, 40U, 300U}) {
+    const std::vector<std::string> texts = similar_texts(count, count);
+    std::map<std::string, std::size_t> expected;
+    dictionary.clear(count);
+    for (const std::string& text : texts)
+      ASSERT_EQ(dictionary.index_of(text), expected.emplace(text, expected.size()).first->second);
+    EXPECT_EQ(dictionary.items().size(), expected.size());
+  }
+}
+
+TEST(Columns, DecodedCellsShareTextsUnlessTheDictionaryIsLargerThanTheirBatch) {
+  Entries entries{{1, Hlc::of(5, 0), {}}};
+  std::vector<std::size_t> text_bytes;
+  for (const std::size_t count : {3000U, 0U, 1U, 200U}) {
+    Rows rows(1);
+    for (const std::string& text : similar_texts(count, count)) {
+      rows.begin_row(kStart);
+      rows.add_text(text);
+    }
+    text_bytes.push_back(RowParts::text(rows).size());
+    entries[0].ops.emplace_back(Samples{1, {}, kStart, std::move(rows)});
+  }
+  expect_round_trip(entries);
+  const Entries back = decoded(entries, encode_columns(entries).bytes).value();
+  const auto decoded_bytes = [&](std::size_t op) {
+    return RowParts::text(std::get<Samples>(back[0].ops[op]).rows).size();
+  };
+  EXPECT_LT(decoded_bytes(0), text_bytes[0]);
+  for (std::size_t op = 1; op < text_bytes.size(); ++op)
+    EXPECT_EQ(decoded_bytes(op), text_bytes[op]);
 }
 
 TEST(Columns, KeepsTheShapeOfEmptyOperations) {

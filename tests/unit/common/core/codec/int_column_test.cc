@@ -2,7 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <limits>
+#include <numeric>
 
 #include "common/base/random.h"
 
@@ -110,6 +112,76 @@ TEST(IntColumn, RoundTripsRandomColumns) {
     Random random(seed);
     expect_same_column(random_column(random, random.below(seed % 10 == 0 ? 300 : 40)));
     if (HasFailure()) return;
+  }
+}
+
+// Returns the size in each mode by the rules of wire_format.md, for values within 2^52 of 0.
+std::array<std::size_t, 7> documented_sizes(const Ints& values) {
+  const auto differences = [](Ints of) {
+    std::adjacent_difference(of.begin(), of.end(), of.begin());
+    of.erase(of.begin());
+    return of;
+  };
+  const auto varints = [](const Ints& of) {
+    std::size_t size = 0;
+    for (const std::int64_t each : of) size += varint_size(zigzag(each));
+    return size;
+  };
+  const auto packed = [](const Ints& of, bool is_signed) {
+    std::size_t size = 0;
+    for (std::size_t i = 0; i < of.size(); i += 32) {
+      const std::size_t count = std::min<std::size_t>(32, of.size() - i);
+      std::uint64_t bits = 0;
+      for (const std::int64_t each : std::span(of).subspan(i, count))
+        bits |= is_signed ? zigzag(each) : static_cast<std::uint64_t>(each);
+      size += 1 + (count * static_cast<std::size_t>(std::bit_width(bits)) + 7) / 8;
+    }
+    return size;
+  };
+  Ints steps = differences(values), distances = values;
+  std::int64_t scale = 0;
+  for (const std::int64_t step : steps) scale = std::gcd(scale, step);
+  const std::int64_t minimum = std::ranges::min(values);
+  for (std::int64_t& each : steps) each /= scale;
+  for (std::int64_t& each : distances) each = (each - minimum) / scale;
+  const std::size_t head = 1 + varint_size(static_cast<std::uint64_t>(scale));
+  const std::size_t head1 = head + varints({values[0]}), head2 = head1 + varints({steps[0]});
+  return {SIZE_MAX,
+          1 + varints(values),
+          head1 + varints(steps),
+          head2 + varints(differences(steps)),
+          head + varints({minimum}) + packed(distances, false),
+          head1 + packed(steps, true),
+          head2 + packed(differences(steps), true)};
+}
+
+// The planner and the writers have special cases for narrow values, whole blocks and the scale 1.
+TEST(IntColumn, EveryWidthHasTheDocumentedSizeAndRoundTripsInEveryMode) {
+  for (std::uint64_t seed = 0; seed < 1500; ++seed) {
+    SCOPED_TRACE(seed);
+    Random random(seed);
+    const std::uint64_t largest = (2ULL << seed % 40) - random.below(2);
+    const std::int64_t unit = seed % 3 == 0 ? 1000 : 1;
+    const std::int64_t offset = unzigzag(random.next() >> (13 + random.below(51)));
+    Ints values(2 + random.below(110));
+    for (std::int64_t& value : values) {
+      const std::uint64_t noise = seed % 7 == 0
+                                      ? random.below(2) * largest
+                                      : random.below(largest) >> random.below(1 + seed % 29);
+      value = offset + static_cast<std::int64_t>(noise) * unit;
+    }
+    if (std::ranges::min(values) == std::ranges::max(values)) continue;
+    const std::array<std::size_t, 7> sizes = documented_sizes(values);
+    IntPlan plan = plan_ints(values);
+    ASSERT_EQ(plan.mode, static_cast<IntMode>(std::ranges::min_element(sizes) - sizes.begin()));
+    ASSERT_EQ(plan.size(), std::ranges::min(sizes));
+    for (std::size_t mode = 2; mode < sizes.size(); ++mode) {
+      ASSERT_EQ(plan.sizes[mode], sizes[mode]) << mode;
+      plan.mode = static_cast<IntMode>(mode);
+      Bytes bytes;
+      append_ints(values, plan, bytes);
+      ASSERT_EQ(decoded(bytes, values.size()).value(), values) << mode;
+    }
   }
 }
 
