@@ -24,9 +24,11 @@ enum class IntMode : std::uint8_t {
 
 struct IntPlan {
   IntMode mode = IntMode::constant;
-  std::uint64_t scale = 1;             // common divisor of all deltas; at most 2^63
-  std::int64_t minimum = 0;            // smallest value in the column
-  std::array<std::size_t, 7> sizes{};  // bytes of the encoded column in each mode
+  std::uint64_t scale = 1;   // common divisor of all deltas; at most 2^63
+  std::int64_t minimum = 0;  // smallest value in the column
+  // Bytes of the encoded column in each mode. SIZE_MAX if the mode cannot hold the values, or was
+  // not measured: `plain` unless it is the smallest, and all other modes for equal values.
+  std::array<std::size_t, 7> sizes{};
 
   std::size_t size() const { return sizes[static_cast<std::size_t>(mode)]; }
 };
