@@ -201,7 +201,45 @@ class Tables::Script {
     DUNLIN_ASSIGN(const auto times,
                   convert_times(store_, *std::move(tree), parameters_of(sql_), true));
     if (!times.statement.empty()) fills.clear();
+    if (!fills.empty()) DUNLIN_TRY(check_no_dates(spelt));
     return fills;
+  }
+
+  // Only the rows tell whether a column without a type has dates. A fill cannot follow them as an
+  // ordinary UPDATE does, because nodes of all versions must derive the same definition, and
+  // compute the same rows. So we refuse a fill whose result would differ for a row of this node.
+  Result<void> check_no_dates(const std::string& update) {
+    DUNLIN_ASSIGN(sql::Tree written, sql::Tree::statement(update));
+    const std::string table(written.root().first->name_of(sql::Role::table));
+    const std::string plain = assigned_values(written);
+    DUNLIN_ASSIGN(const auto times, convert_times(store_, std::move(written), {}));
+    if (times.statement.empty()) return {};
+    DUNLIN_ASSIGN(const sql::Tree converted, sql::Tree::statement(times.statement));
+    tables_.guard_.enter(nullptr, tables_.rehearsing_);
+    const Result<bool> differs =
+        tables_.has_row({"SELECT 1 FROM " + double_quoted(table) + " WHERE " + plain + " IS NOT " +
+                         assigned_values(converted)});
+    if (differs.ok() && !*differs) return {};
+    if (!differs.ok() && differs.error().code != Errc::invalid_argument) return differs.error();
+    return {Errc::invalid_argument,
+            (differs.ok() ? "" : differs.error().context + "; ") +
+                "an UPDATE that fills a new column takes the dates in " + table +
+                " as texts, and would compute with their years; write date(x, '+7 days'), "
+                "julianday(x) or datetime(x)"};
+  }
+
+  // Returns a row value with all that an UPDATE assigns, or with NULLs where it leaves a row alone.
+  static std::string assigned_values(const sql::Tree& update) {
+    const sql::Node* const where = update.root().child(sql::Role::where);
+    std::string values;
+    for (const sql::Node* const setting : update.root().children(sql::Role::setting)) {
+      values.append(values.empty() ? "(CASE WHEN " : ", CASE WHEN ")
+          .append(where == nullptr ? "1" : update.with_parentheses(*where))
+          .append(" THEN ")
+          .append(update.with_parentheses(*setting->child(sql::Role::value)))
+          .append(" END");
+    }
+    return values + ")";
   }
 
   // Each node computes a fill itself, and C libraries differ in the last digit of some functions.

@@ -365,8 +365,8 @@ Result<Tables::Prepared> Tables::prepare(std::string_view statement, const Sql& 
   }
   if (!compiled.ok()) return compiled.error();
   // The guard does not see a cached statement, and the next user may have fewer rights.
-  may_cache = !guard_.take_administered() && !reads && text == statement &&
-              (!times.has_times || sql.values.empty());
+  may_cache = !guard_.take_administered() && !reads &&
+              (!times.has_times || sqlite3_bind_parameter_count(compiled->raw()) == 0);
   return Prepared{*std::move(compiled), {guard_.take_updated(), std::move(insert)}};
 }
 

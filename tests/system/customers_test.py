@@ -44,6 +44,7 @@ SQL = [
     "SELECT * FROM streams", "SELECT * FROM history_series", "SELECT * FROM tables.fleet_labels",
     "SELECT * FROM fleet_metadata", "SELECT * FROM sqlite_schema", "SELECT * FROM pragma_table_list",
     "SELECT * FROM pragma_page_count", "PRAGMA table_list", "PRAGMA page_count",
+    "EXPLAIN QUERY PLAN SELECT * FROM logs", "EXPLAIN QUERY PLAN SELECT * FROM NAME_stream",
     "EXPLAIN SELECT * FROM logs", "; SELECT * FROM logs", "DELETE FROM freezer", "DELETE FROM fleet_labels",
 ]
 INFLUXQL = [

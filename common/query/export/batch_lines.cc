@@ -40,13 +40,40 @@ bool looks_like_no_text(std::string_view text) {
 
 }  // namespace
 
-BatchLines::BatchLines(SeriesCursor& cursor, const ChosenFields& fields, const ExportFormat& format)
+void warn_of_changed_names(const ExportFormat& format, const Reading& reading, ReadSet& read_set) {
+  if (format.syntax() != CellWriter::Syntax::line) return;
+  const auto check = [&read_set](std::string_view name, const std::string& owner) {
+    if (fits_line_protocol(name)) return;
+    read_set.warn(
+        Warning::Code::approximate,
+        "Line protocol has no line break in a name or a tag, and no backslash at its end. "
+        "The formats `csv` and `jsonl` keep them. The export has \\n and \\_ for those of",
+        owner);
+  };
+  check(reading.stream, reading.stream);
+  check(reading.name, format.device_key());
+  for (const auto& [key, value] : reading.tags) {
+    check(key, key);
+    check(value, key);
+  }
+  for (const auto& [name, value] : reading.fields) check(name, name);
+}
+
+BatchLines::BatchLines(SeriesCursor& cursor, const ChosenFields& fields, const ExportFormat& format,
+                       ReadSet& read_set)
     : cursor_(&cursor),
       fields_(&fields),
       format_(&format),
       writer_(format, names_of(fields)),
       columns_{.columns = std::vector<BatchColumn>(1 + fields.columns.size())},
-      storage_(fields.columns.size()) {}
+      storage_(fields.columns.size()),
+      read_set_(&read_set) {
+  Reading names;
+  for (const std::string_view name : names_of(fields)) {
+    if (!fits_line_protocol(name)) names.fields.emplace_back(name, SqlValue());
+  }
+  warn_of_changed_names(format, names, read_set);
+}
 
 BatchColumn BatchLines::column_of(const series::ValueColumn& field, Storage& storage) {
   using enum BatchColumn::Form;
@@ -71,6 +98,7 @@ Result<void> BatchLines::prepare(std::uint32_t id) {
   Reading reading{{}, fields_->stream->name, series.log->node, series.log->name};
   DUNLIN_ASSIGN(reading.tags, tags_from_json(series.tags));
   if (!format_->has_all_of(reading)) return {Errc::corrupt, "a series has an undeclared tag"};
+  warn_of_changed_names(*format_, reading, *read_set_);
   warn_of_tags(reading.tags);
   if (id >= series_.size()) series_.resize(id + 1);
   series_[id] = writer_.prepare(reading);
@@ -102,8 +130,8 @@ Result<std::optional<UtcMicros>> BatchLines::write(TextBuffer& out, std::int64_t
 
 // ---- warnings ----
 
-void BatchLines::warn_of_lost_values(const FragileFields& fields, ReadSet& read_set) {
-  read_set_ = &read_set;
+void BatchLines::warn_of_lost_values(const FragileFields& fields) {
+  warns_of_values_ = true;
   for (std::size_t i = 0; i < fields_->columns.size(); ++i) {
     const std::string& name = fields_->column(i).name;
     risks_.push_back({fields.booleans.contains(name), fields.doubles.contains(name)});
@@ -111,7 +139,7 @@ void BatchLines::warn_of_lost_values(const FragileFields& fields, ReadSet& read_
 }
 
 void BatchLines::warn_of_tags(const Tags& tags) const {
-  if (read_set_ == nullptr || format_->syntax() != CellWriter::Syntax::csv) return;
+  if (!warns_of_values_ || format_->syntax() != CellWriter::Syntax::csv) return;
   for (const auto& [key, value] : tags) {
     const bool padded = value.size() > 1 && value[0] == '0' && looks_like_no_text(value);
     if (!value.empty() && (padded || is_missing(value)))

@@ -13,14 +13,18 @@ struct FragileFields {
   std::set<std::string> doubles;   // they are exported as floats
 };
 
+// Warns if line protocol cannot hold the stream, the device, a tag or the name of a field.
+void warn_of_changed_names(const ExportFormat& format, const Reading& reading,
+                           series::ReadSet& read_set);
+
 // Writes the batches of one SeriesCursor as the lines of an export.
 class BatchLines {
  public:
   // `fields` are those of the cursor. All arguments must outlive this object.
   BatchLines(series::SeriesCursor& cursor, const series::ChosenFields& fields,
-             const ExportFormat& format);
+             const ExportFormat& format, series::ReadSet& read_set);
   // Makes write() warn of the values that an import of the lines would change.
-  void warn_of_lost_values(const FragileFields& fields, series::ReadSet& read_set);
+  void warn_of_lost_values(const FragileFields& fields);
 
   struct Limits {
     std::size_t bytes = SIZE_MAX;  // of all that `out` has
@@ -57,8 +61,9 @@ class BatchLines {
   std::vector<ReadingWriter::SeriesText> series_;  // by id; without a text until it is needed
   RowBatch columns_;
   std::vector<Storage> storage_;
-  series::ReadSet* read_set_ = nullptr;
-  std::vector<Risks> risks_;  // empty without `read_set_`
+  series::ReadSet* read_set_;
+  bool warns_of_values_ = false;
+  std::vector<Risks> risks_;  // empty without `warns_of_values_`
 };
 
 }  // namespace dunlin::query

@@ -8,7 +8,7 @@
 #include "common/query/aggregate_scan.h"
 #include "common/query/export/batch_lines.h"
 #include "common/query/export/labelled.h"
-#include "common/query/export/series_stage.h"
+#include "common/query/export/series_slice.h"
 #include "common/query/export/spreadsheet.h"
 #include "common/query/output/export_format.h"
 #include "common/query/views.h"
@@ -17,7 +17,7 @@
 
 namespace dunlin::query {
 
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(SeriesStage, count, until, tags, retags)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(SeriesStage, count, until, tags, retags, step, list)
 
 namespace {
 
@@ -104,6 +104,10 @@ struct ExportPage {
   Result<void> add_view(Reader& reader, const View& view);
   Result<void> add_view_rows(Reader& reader, const View& view);
   Result<void> add_view_buckets(Reader& reader, const View& view);
+  std::string line_of(const Reading& reading, ReadSet& read_set) const {
+    warn_of_changed_names(*format, reading, read_set);
+    return format->line(reading);
+  }
 
   std::size_t page_bytes = 0;
   SeriesRequest request;
@@ -413,25 +417,37 @@ Result<void> ExportPage::add_windows(Snapshot& snapshot) {
 Result<void> ExportPage::add_series(Snapshot& snapshot, Selector device) {
   if (at.stage.retags != retags_of(*fields.stream))
     return {Errc::closed, "tags were corrected during the export; export it again"};
-  // Each page reads the whole list of series, so more series get larger pages.
+  // Without slices, each page reads the whole list of series, so more series get larger pages.
+  const bool has_slices = at.stage.step > 0;
   const std::size_t bytes_max =
-      page_bytes * std::clamp<std::size_t>(at.stage.count / kSeriesPerPageSize, 1, 4);
+      page_bytes *
+      (has_slices ? 1 : std::clamp<std::size_t>(at.stage.count / kSeriesPerPageSize, 1, 4));
   text.reserve(bytes_max + page_bytes / 8);
   const UtcMicros first = device.time_min;
   const bool resumes = at.time > first;
   device.time_min = std::max(at.time, first);
   device.time_max = std::min(at.stage.until, device.time_max);
-  device.label = [resumes, from = at.stage.tags](const SeriesName& name) {
-    const bool wanted = resumes ? name.tags == from : name.tags >= from;
+  SeriesSlice slice;
+  if (has_slices && resumes) {
+    DUNLIN_ASSIGN(slice.where, conditions_for(at.stage.tags));
+  } else if (has_slices) {
+    DUNLIN_ASSIGN(slice, next_slice(snapshot, device, fields, at.stage));
+  }
+  std::ranges::move(slice.where, std::back_inserter(device.where));
+  device.label = [resumes, from = at.stage.tags, end = slice.end](const SeriesName& name) {
+    const bool wanted =
+        resumes ? name.tags == from : name.tags >= from && (!end || name.tags < *end);
     return Result(wanted ? std::optional(std::string(name.tags)) : std::nullopt);
   };
   SeriesCursor cursor(snapshot, device, fields,
                       {.empty_readings = true, .bytes_max = page_bytes / 2});
-  BatchLines lines(cursor, fields, *format);
-  lines.warn_of_lost_values(fragile, snapshot.read_set);
-  while (true) {
+  BatchLines lines(cursor, fields, *format, snapshot.read_set);
+  lines.warn_of_lost_values(fragile);
+  for (std::size_t begun = 1;; ++begun) {
     DUNLIN_ASSIGN(const bool found, cursor.next_group());
     if (!found) break;
+    // The next slice has somewhat more series than this one has needed.
+    if (has_slices && !resumes) at.stage.step = begun + begun / 2 + 8;
     at.stage.tags = cursor.group().front()->tags;
     DUNLIN_ASSIGN(const auto cut, lines.write(text, rows, {.bytes = bytes_max}));
     at.time = cut ? *cut + 1 : first;
@@ -443,8 +459,10 @@ Result<void> ExportPage::add_series(Snapshot& snapshot, Selector device) {
   if (resumes) {  // the series has gone meanwhile
     at.stage.tags += ' ';
     at.time = first;
+  } else if (slice.end) {
+    at.stage.tags = *slice.end;
   } else {
-    at.stage = {};
+    forget_list(std::exchange(at.stage, {}));
     at.time = device.time_max + 1;
   }
   return {};
@@ -472,8 +490,8 @@ Result<void> ExportPage::add_readings(Snapshot& snapshot, Selector& window) {
                        .bytes_max = page_bytes / 2});
   DUNLIN_ASSIGN(const bool found, cursor.next_group());
   if (!found) return {};
-  BatchLines lines(cursor, fields, *format);
-  if (!newest) lines.warn_of_lost_values(fragile, snapshot.read_set);
+  BatchLines lines(cursor, fields, *format, snapshot.read_set);
+  if (!newest) lines.warn_of_lost_values(fragile);
   const BatchLines::Limits limits =
       newest ? BatchLines::Limits{8 * page_bytes, *newest} : BatchLines::Limits{page_bytes};
   DUNLIN_ASSIGN(const std::optional<UtcMicros> cut, lines.write(text, rows, limits));
@@ -498,7 +516,7 @@ Result<void> ExportPage::add_computed(Snapshot& snapshot, const SeriesRequest& w
     for (std::size_t row = 0; row < batch->size(); ++row, ++rows) {
       reading.time = batch->times[row];
       reading.fields = {{kComputedField, rounded(batch->fields[0][row].value())}};
-      const std::string line = format->line(reading);
+      const std::string line = line_of(reading, snapshot.read_set);
       lines[batch->times[row]] += line;
       bytes += line.size();
     }
@@ -530,7 +548,7 @@ Result<void> ExportPage::add_buckets(Snapshot& snapshot, const SeriesRequest& wi
           reading.fields.emplace_back(fields.column(i).name, rounded(std::move(value)));
       }
       if (reading.time.index() == 0) continue;
-      const std::string line = format->line(reading);
+      const std::string line = line_of(reading, snapshot.read_set);
       lines[start] += line;
       rows += 1;
       bytes += line.size();
@@ -598,7 +616,7 @@ Result<void> ExportPage::add_view_rows(Reader& reader, const View& view) {
       if (row.fields[i].index() != 0)
         reading.fields.emplace_back(view.fields[i], rounded(row.fields[i]));
     }
-    text.append(format->line(reading));
+    text.append(line_of(reading, reader.read_set()));
     rows += 1;
     return true;
   }));
@@ -630,7 +648,7 @@ Result<void> ExportPage::add_view_buckets(Reader& reader, const View& view) {
       if (const Value& value = (*row)[SeriesColumn::values]; value.index() != 0)
         reading.fields.emplace_back(text_at(*row, SeriesColumn::field), rounded(value));
     }
-    text.append(format->line(reading));
+    text.append(line_of(reading, reader.read_set()));
   }
   return {};
 }

@@ -11,6 +11,20 @@ namespace {
 constexpr std::size_t kMergedSeriesMax = 8;
 // Each page of the stage decodes these readings of the head again.
 constexpr std::int64_t kLateReadingsMax = 1'000'000;
+// So does each slice. Slices need an index that knows the tags as they are shown.
+constexpr std::int64_t kLateReadingsOfSlicesMax = 10'000;
+constexpr std::size_t kUnslicedSeriesMax = 500, kFirstSliceSize = 64;
+
+bool has_corrected_tags(const series::Catalog::Stream& stream) {
+  const auto changes_tags = [&stream](const series::Catalog::Step& step) {
+    const auto renamed = std::ranges::find(stream.columns, step.correction->new_name,
+                                           &series::Catalog::Column::name);
+    return step.correction->sets_tags() || (renamed != stream.columns.end() && renamed->is_tag);
+  };
+  return std::ranges::any_of(stream.shapes, [&](const series::Catalog::Shape* shape) {
+    return std::ranges::any_of(shape->steps, changes_tags);
+  });
+}
 
 // Returns how many readings the head segments have that overlap some times.
 Result<std::int64_t> count_head(series::ChunkIndex& index, TimeSpan times) {
@@ -55,8 +69,12 @@ Result<SeriesStage> plan_series_stage(series::Snapshot& snapshot, const series::
   const UtcMicros until = std::min(end_of_chunks(set), device.time_max);
   DUNLIN_ASSIGN(const std::int64_t late, count_head(set.index(), {device.time_min, until}));
   if (until < device.time_min || late > kLateReadingsMax) return SeriesStage();
-  return SeriesStage{
-      .count = set.series().size(), .until = until, .retags = retags_of(*fields.stream)};
+  const bool has_slices = set.series().size() > kUnslicedSeriesMax &&
+                          late <= kLateReadingsOfSlicesMax && !has_corrected_tags(*fields.stream);
+  return SeriesStage{.count = set.series().size(),
+                     .until = until,
+                     .retags = retags_of(*fields.stream),
+                     .step = has_slices ? kFirstSliceSize : 0};
 }
 
 std::uint32_t retags_of(const series::Catalog::Stream& stream) {

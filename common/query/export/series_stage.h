@@ -14,6 +14,9 @@ struct SeriesStage {
   UtcMicros until = 0;       // its last time
   std::string tags = {};     // the series with smaller tags, as JSON, are done
   std::uint32_t retags = 0;  // see retags_of()
+  // The series of the next slice (series_slice.h), or 0 if each page must read all of them.
+  std::size_t step = 0;
+  std::uint64_t list = 0;  // names the list from which the slices come
 };
 
 // Returns the stage for the one device of a selector. A device has none if the order of time costs

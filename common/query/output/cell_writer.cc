@@ -9,6 +9,7 @@
 #include "common/base/text/text.h"
 #include "common/base/text/utf8.h"
 #include "common/base/time/wall_clock.h"
+#include "common/query/output/digits.h"
 
 namespace dunlin::query {
 
@@ -18,32 +19,10 @@ using Syntax = CellWriter::Syntax;
 
 // ---- numbers ----
 
-constexpr std::size_t kNumberBytesMax = 40;
-// With more places, a number may be shorter with an exponent.
-constexpr unsigned kFixedPlacesMax = 6;
+using digits::kNumberBytesMax;
 
 void write_integer(TextBuffer& out, std::int64_t value) {
-  char* const at = out.room(kNumberBytesMax);
-  out.end_at(std::to_chars(at, at + kNumberBytesMax, value).ptr);
-}
-
-// Writes digits / 10^places, which has at most 15 digits, with at least one place.
-// NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
-void write_fixed(TextBuffer& out, std::uint64_t digits, unsigned places, char point) {
-  if (places == 0) {
-    digits *= 10;
-    places = 1;
-  }
-  for (; places > 1 && digits % 10 == 0; --places) digits /= 10;
-  unsigned count = 1;
-  for (std::uint64_t power = 10; power <= digits; power *= 10) ++count;
-  count = std::max(count, places + 1);
-  char* const begin = out.room(kNumberBytesMax);
-  char* at = begin + count + 1;
-  out.end_at(at);
-  for (; places > 0; --places, digits /= 10) *--at = static_cast<char>('0' + digits % 10);
-  *--at = point;
-  for (; at != begin; digits /= 10) *--at = static_cast<char>('0' + digits % 10);
+  out.end_at(digits::put_integer(out.room(kNumberBytesMax), value));
 }
 
 // NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
@@ -53,10 +32,8 @@ void write_finite(TextBuffer& out, double value, char point) {
   // NOLINTNEXTLINE(bugprone-incorrect-roundings): the next line checks the result
   const std::int64_t millionths = size < 1e9 ? static_cast<std::int64_t>(size * 1e6 + 0.5) : 0;
   if (static_cast<double>(millionths) / 1e6 == size) {
-    if (std::signbit(value)) out.append('-');
-    auto digits = static_cast<std::uint64_t>(millionths);
-    if (digits % 1000 == 0) return write_fixed(out, digits / 1000, 3, point);
-    return write_fixed(out, digits, kFixedPlacesMax, point);
+    char* const at = digits::put_sign(out.room(kNumberBytesMax), std::signbit(value));
+    return out.end_at(digits::put_fixed(at, static_cast<std::uint64_t>(millionths), 6, point));
   }
   char* const begin = out.room(kNumberBytesMax);
   char* const limit = begin + kNumberBytesMax;
@@ -152,13 +129,6 @@ void write_blob(TextBuffer& out, ByteView blob, Syntax syntax) {
   out.append(hex);
 }
 
-// Writes a number below 100 with two digits.
-char* put_two_digits(char* at, std::uint32_t number) {
-  at[0] = static_cast<char>('0' + number / 10);
-  at[1] = static_cast<char>('0' + number % 10);
-  return at + 2;
-}
-
 }  // namespace
 
 void TextBuffer::grow(std::size_t count) {
@@ -178,15 +148,8 @@ void CellWriter::write(TextBuffer& out, const ValueView& value) const {
 }
 
 void CellWriter::write(TextBuffer& out, const BatchColumn& column, std::size_t row) const {
-  using enum BatchColumn::Form;
-  if (column.present.empty() || column.present[row] != 0) {
-    if (column.form == integers) return write_integer(out, column.integers[row]);
-    if (column.form == decimals && column.places <= kFixedPlacesMax) {
-      const std::int64_t mantissa = column.integers[row];
-      if (mantissa < 0) out.append('-');
-      return write_fixed(out, static_cast<std::uint64_t>(std::abs(mantissa)), column.places, point);
-    }
-  }
+  if (const char* const end = digits::put_cell(out.room(kNumberBytesMax), column, row, point))
+    return out.end_at(end);
   write(out, column[row]);
 }
 
@@ -210,16 +173,16 @@ void TimeWriter::write(TextBuffer& out, UtcMicros time) {
   const std::int64_t of_day = time % kDay + (before ? kDay : 0);
   const auto seconds = static_cast<std::uint32_t>(of_day / kSecond);
   const auto micros = static_cast<std::uint32_t>(of_day % kSecond);
-  char* at = put_two_digits(out.room(kNumberBytesMax), seconds / 3600);
-  *at++ = ':';
-  at = put_two_digits(at, seconds / 60 % 60);
-  *at++ = ':';
-  at = put_two_digits(at, seconds % 60);
+  char* at = out.room(kNumberBytesMax);
+  // The zeros between hours, minutes and seconds make room for the colons.
+  digits::put_eight(at, digits::eight_digits(seconds / 3600 * 1'000'000 +
+                                             seconds / 60 % 60 * 1'000 + seconds % 60));
+  at[2] = at[5] = ':';
+  at += 8;
   if (!zone_ || micros != 0) {
-    *at++ = '.';
-    at = put_two_digits(at, micros / 10'000);
-    at = put_two_digits(at, micros / 100 % 100);
-    at = put_two_digits(at, micros % 100);
+    digits::put_eight(at, digits::eight_digits(micros) >> 8);
+    *at = '.';
+    at += 7;
   }
   if (!zone_) *at++ = 'Z';
   out.end_at(at);

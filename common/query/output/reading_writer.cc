@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "common/core/log/points.h"
+#include "common/query/output/digits.h"
 
 namespace dunlin::query {
 
@@ -95,14 +96,29 @@ ReadingWriter::SeriesText ReadingWriter::prepare_csv(const Reading& reading) con
 
 void ReadingWriter::write_csv(TextBuffer& out, const SeriesText& series, const RowBatch& batch,
                               std::size_t row) {
-  const ValueView time = batch.columns[0][row];
-  if (const auto* micros = std::get_if<std::int64_t>(&time)) times_.write(out, *micros);
+  const BatchColumn& times = batch.columns[0];
+  if (times.form == BatchColumn::Form::integers && times.present.empty()) {
+    times_.write(out, times.integers[row]);
+  } else if (const ValueView time = times[row]; std::holds_alternative<std::int64_t>(time)) {
+    times_.write(out, std::get<std::int64_t>(time));
+  }
   out.append(series.text);
-  const char delimiter = format_->dialect().delimiter;
-  auto tag = series.late_tags.begin();
-  for (std::size_t position = first_value_; position < column_at_.size(); ++position) {
+  const char delimiter = format_->dialect().delimiter, point = cells_.point;
+  const std::span<const std::size_t> column_at = column_at_;
+  std::size_t position = first_value_;
+  // Most rows have only numbers, which need no further look at the buffer.
+  if (series.late_tags.empty()) {
+    char* at = out.room((column_at.size() - position) * (digits::kNumberBytesMax + 1));
+    for (; position < column_at.size() && column_at[position] > 0; ++position) {
+      char* const end = digits::put_cell(at + 1, batch.columns[column_at[position]], row, point);
+      if (end == nullptr) break;
+      *std::exchange(at, end) = delimiter;
+    }
+    out.end_at(at);
+  }
+  for (auto tag = series.late_tags.begin(); position < column_at.size(); ++position) {
     out.append(delimiter);
-    const std::size_t column = column_at_[position], known = out.size();
+    const std::size_t column = column_at[position], known = out.size();
     if (column > 0) cells_.write(out, batch.columns[column], row);
     if (tag == series.late_tags.end() || tag->first != position) continue;
     if (out.size() == known) out.append(tag->second);

@@ -4,6 +4,12 @@
 
 namespace dunlin::query {
 
+// Returns whether line protocol can hold a name, or the value of a tag. If not, an export has `\n`
+// for a line break, and `_` after a final backslash.
+inline bool fits_line_protocol(std::string_view name) {
+  return !name.ends_with('\\') && !name.contains('\n');
+}
+
 // Writes batches of readings in an ExportFormat. The first column of a batch has the times, and
 // the others have the values of some fields, or NULL.
 class ReadingWriter {

@@ -1,6 +1,7 @@
 #include "common/query/reader/access.h"
 
 #include "common/base/text/text.h"
+#include "common/sql/words.h"
 #include "common/storage/sandbox/views.h"
 
 namespace dunlin::query {
@@ -67,8 +68,12 @@ Result<void> check_only_readings(storage::Sandbox& db, const storage::Statement&
   const Error refused{Errc::untrusted,
                       "you are limited to some devices, so you can read only the tables of "
                       "readings, and device_labels"};
-  Result<storage::Statement> program =
-      db.prepare(std::string("EXPLAIN ") + sqlite3_sql(statement.raw()));
+  // A plan of virtual tables follows from the reader's own catalog, and from fixed estimates.
+  std::string_view text = sqlite3_sql(statement.raw());
+  if (const auto words = sql::words_of(text, 3);
+      sql::is(words, 0, "explain") && sql::is(words, 1, "query") && sql::is(words, 2, "plan"))
+    text.remove_prefix(words[2].end);
+  Result<storage::Statement> program = db.prepare("EXPLAIN " + std::string(text));
   if (!program.ok()) return refused;
   DUNLIN_FOR_EACH_ROW(*program) {
     const std::string_view opcode = program->text(1);

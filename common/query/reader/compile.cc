@@ -123,7 +123,7 @@ Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
   DUNLIN_TRY(apply_rewrite(rewritten, sql, prepared));
 
   if (access.beyond_tables && has_table_without_arguments(trees))
-    DUNLIN_TRY(choose_way(trees.statement(), sql, rewritten.views, parameters, find, prepared));
+    DUNLIN_TRY(choose_way(types, rewritten, parameters, find, prepared));
   // This check comes last, because it must see the program that will run.
   if (is_limited()) DUNLIN_TRY(check_only_readings(db, prepared.statement));
   return prepared;
@@ -250,13 +250,13 @@ Result<WordPlan> Reader::Impl::choose_words(Types& types, const Prepared& prepar
   return words;
 }
 
-// Compiles a statement again if a rewrite has changed it or one of its views. Updates `sql`.
-Result<void> Reader::Impl::apply_rewrite(const RewrittenSql& rewritten, std::string& sql,
+// Compiles a statement again if a rewrite has changed it or one of its views.
+Result<void> Reader::Impl::apply_rewrite(const RewrittenSql& rewritten, const std::string& sql,
                                          Prepared& prepared) {
   if (rewritten.statement.empty() && rewritten.views.empty()) return {};
   if (!rewritten.views.empty()) DUNLIN_TRY(replace_views(rewritten.views));
-  if (!rewritten.statement.empty()) sql = rewritten.statement;
-  Result<storage::Statement> statement = db.compile(sql);
+  Result<storage::Statement> statement =
+      db.compile(rewritten.statement.empty() ? sql : rewritten.statement);
   if (!statement.ok()) return db.blame(statement.error());
   prepared.statement = *std::move(statement);
   return {};

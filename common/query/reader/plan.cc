@@ -7,12 +7,16 @@
 namespace dunlin::query {
 
 // The plain statement gives the same answer, so it stays after any error.
-Result<void> Reader::Impl::choose_way(const sql::Tree& tree, const std::string& sql,
-                                      const ViewTexts& changed_views,
+Result<void> Reader::Impl::choose_way(Types& types, const RewrittenSql& rewritten,
                                       std::span<const Value> parameters, const FindColumn& find,
                                       Prepared& prepared) {
+  const sql::Tree& tree = types.trees().statement();
   if (read_only_the_ends(tree, prepared) || keeps_plain_rows) return {};
-  const Result<void> planned = use_plans(sql, changed_views, parameters, find, prepared);
+  const std::string& sql = rewritten.statement.empty() ? tree.sql() : rewritten.statement;
+  const Result<void> planned =
+      rewritten.statement.empty() && rewritten.views.empty()
+          ? use_plans(types, view_finder(), parameters, prepared)
+          : plan_rewritten(sql, rewritten.views, parameters, find, prepared);
   return planned.ok() ? planned : drop_plans();
 }
 
@@ -31,9 +35,9 @@ bool Reader::Impl::read_only_the_ends(const sql::Tree& tree, Prepared& prepared)
 }
 
 // The rewrites have added texts and no nodes, so the planner parses their result.
-Result<void> Reader::Impl::use_plans(const std::string& sql, const ViewTexts& changed_views,
-                                     std::span<const Value> parameters, const FindColumn& find,
-                                     Prepared& prepared) {
+Result<void> Reader::Impl::plan_rewritten(const std::string& sql, const ViewTexts& changed_views,
+                                          std::span<const Value> parameters, const FindColumn& find,
+                                          Prepared& prepared) {
   const FindView find_view = [&, shared = view_finder()](const std::string& name) {
     const auto changed = changed_views.find(name);
     return changed == changed_views.end() ? shared(name) : &changed->second;
@@ -41,6 +45,12 @@ Result<void> Reader::Impl::use_plans(const std::string& sql, const ViewTexts& ch
   DUNLIN_ASSIGN(sql::Tree tree, sql::Tree::statement(sql));
   DUNLIN_ASSIGN(const StatementTrees trees, StatementTrees::with_views(std::move(tree), find_view));
   Types types(trees, parameters, FindColumn(std::cref(find)));
+  return use_plans(types, find_view, parameters, prepared);
+}
+
+Result<void> Reader::Impl::use_plans(Types& types, const FindView& find_view,
+                                     std::span<const Value> parameters, Prepared& prepared) {
+  const std::string& sql = types.trees().statement().sql();
   DUNLIN_ASSIGN(plan::PlannedSql planned, plan::plan_statement(types, parameters, db, plans));
   if (plans.all.empty()) return {};
 

@@ -133,14 +133,17 @@ struct Reader::Impl {
   Result<void> check_streams(const StatementTrees& trees, bool compiles);
   Result<void> check_and_convert(Types& types);
   Result<WordPlan> choose_words(Types& types, const Prepared& prepared);
-  Result<void> apply_rewrite(const RewrittenSql& rewritten, std::string& sql, Prepared& prepared);
+  Result<void> apply_rewrite(const RewrittenSql& rewritten, const std::string& sql,
+                             Prepared& prepared);
   Result<void> replace_views(const ViewTexts& texts);
-  Result<void> choose_way(const sql::Tree& tree, const std::string& sql,
-                          const ViewTexts& changed_views, std::span<const Value> parameters,
-                          const FindColumn& find, Prepared& prepared);
+  Result<void> choose_way(Types& types, const RewrittenSql& rewritten,
+                          std::span<const Value> parameters, const FindColumn& find,
+                          Prepared& prepared);
   bool read_only_the_ends(const sql::Tree& tree, Prepared& prepared);
-  Result<void> use_plans(const std::string& sql, const ViewTexts& changed_views,
-                         std::span<const Value> parameters, const FindColumn& find,
+  Result<void> plan_rewritten(const std::string& sql, const ViewTexts& changed_views,
+                              std::span<const Value> parameters, const FindColumn& find,
+                              Prepared& prepared);
+  Result<void> use_plans(Types& types, const FindView& find_view, std::span<const Value> parameters,
                          Prepared& prepared);
   Result<void> drop_plans();
 

@@ -52,8 +52,12 @@ Result<void> TimePass::visit_arithmetic(Node& node) {
     const bool is_meant =
         converted_.contains(term->node) ||
         (term == &left && node.name == "*" && !left.text() && converted_.contains(&node));
-    if (expects_stored_dates_ && term->holds == Holds::any && !converted_.contains(term->node))
+    if (expects_stored_dates_ && term->holds == Holds::any && !converted_.contains(term->node)) {
+      // With a number in place of the text, a sum would take dates.
+      const bool adds_text = is_sum(node) && (left.text() != nullptr || right.text() != nullptr);
+      if (!adds_text) suit_all_values_.insert(term->node);
       wrap(*term->node, "no_date(");
+    }
     if (!term->is_date() || is_meant) continue;
     DUNLIN_TRY(refuse_or_warn(
         node, spelled(*term) + " is a text, and SQLite would compute with its first number; cast "

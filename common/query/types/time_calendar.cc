@@ -86,6 +86,7 @@ Result<bool> TimePass::convert_date_sum(Node& sum) {
     return true;
   }
   converted_.insert({left.node, right.node});
+  if (is_open) suit_all_values_.insert(&sum);
   if (is_open && types_.of(sum).may_be_difference) {
     sum.respell({"date_difference(", left.node, ", ", right.node, ")"});
   } else if (is_open) {

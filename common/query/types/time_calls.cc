@@ -2,6 +2,7 @@
 #include <sqlite3.h>
 
 #include "common/query/types/calendar.h"
+#include "common/query/types/exact_numbers.h"
 #include "common/query/types/time_pass.h"
 #include "common/query/types/zones.h"
 
@@ -15,6 +16,9 @@ Result<void> TimePass::visit_call(Node& call) {
   if (is_among(call.name, {"min", "max"})) return compare_rows(arguments, Comparison::extreme);
   DUNLIN_TRY(visit_calendar_call(call, arguments.size()));
   const Side first = side(*arguments[0]);
+  // to_integer() rounds halves to the even neighbour, as PostgreSQL does only with floats.
+  if (call.name == "to_integer" && is_exact_fraction(types_, *first.node))
+    wrap(*first.node, "round(");
   if (call.name == "nullif" && first.is_time())
     return compare_rows(arguments, Comparison::equality);
   if (call.name == "value_at" && arguments.size() > 2)

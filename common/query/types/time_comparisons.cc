@@ -71,12 +71,22 @@ Result<void> TimePass::visit_join(const Node& source) {
   return {};
 }
 
-// UNION, EXCEPT and INTERSECT compare their rows as they are.
+bool TimePass::is_recursive(const Node& query) const {
+  if (query.parent == nullptr || query.parent->kind != Kind::common) return false;
+  return std::ranges::any_of(sql::find_all(*query.parent, Kind::table), [&](const Node* table) {
+    return trees_.definition_of(*table) == query.parent;
+  });
+}
+
+// UNION, EXCEPT and INTERSECT compare their rows as they are, and UNION ALL hands them on. A
+// conversion of a result would also change what its alias means in the rest of its SELECT.
 Result<void> TimePass::visit_compound(const Node& query) {
   const std::vector<Node*> written = query.children(Role::part);
-  if (std::ranges::none_of(written,
-                           [](const Node* each) { return each->join > sql::Join::union_all; }))
-    return {};
+  const bool compares = std::ranges::any_of(
+      written, [](const Node* each) { return each->join > sql::Join::union_all; });
+  // IN converts all rows of its query, and visit_recursion() has a better advice.
+  const bool is_list = query.parent != nullptr && query.parent->kind == Kind::in;
+  if (written.size() < 2 || (!compares && (is_list || is_recursive(query)))) return {};
   const std::vector<Node*>& parts = types_.parts_of(query);
   std::size_t width = 0;
   for (const Node* const part : parts) width = std::max(width, types_.results_of(*part).size());
@@ -84,10 +94,13 @@ Result<void> TimePass::visit_compound(const Node& query) {
     Operand known;
     for (const Node* const part : parts) {
       const Operand result = result_of_part(*part, i);
-      if (are_spelt_differently(known, result))
-        return refuse_or_warn(
-            query, "UNION, EXCEPT and INTERSECT do not match a date with a time, so cast column " +
-                       std::to_string(i + 1) + " of each SELECT with ::timestamptz or ::date");
+      if (are_spelt_differently(known, result) &&
+          (compares || known.is_time() != result.is_time())) {
+        std::string why = compares ? "UNION, EXCEPT and INTERSECT do not match a date with a time"
+                                   : "UNION ALL would mix the texts of dates with times";
+        why.append(", so cast column ").append(std::to_string(i + 1));
+        return refuse_or_warn(query, why + " of each SELECT with ::timestamptz or ::date");
+      }
       if (result.is_time() || !result.layout.empty() ||
           (!known.is_time() && known.layout.empty() &&
            (result.holds == Holds::any || result.is_date())))

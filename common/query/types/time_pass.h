@@ -30,6 +30,7 @@ class TimePass {
   enum class Comparison : std::uint8_t { equality, order, extreme };  // the last is min() or max()
 
   // time_rewrite.cc
+  bool may_depend_on_parameters() const;
   Result<void> visit(Node& node);
   Result<void> visit_recursion(const Node& table);
   Side side(Node& node) { return {types_.of(node), &node}; }
@@ -59,6 +60,7 @@ class TimePass {
   Result<void> visit_in(Node& node);
   Result<void> visit_join(const Node& source);
   Result<void> visit_compound(const Node& query);
+  bool is_recursive(const Node& query) const;
   Operand result_of_part(const Node& part, std::size_t place);
   Result<void> visit_first_time(const Node& column);
   Result<void> compare_rows(const std::vector<Node*>& rows, Comparison how);
@@ -107,6 +109,8 @@ class TimePass {
   std::unordered_set<const Node*> converted_;  // the operands that have become times
   std::unordered_set<const Node*> zoned_;      // the calls to which give_zone() has given one
   std::set<std::pair<const Node*, std::string>> wraps_;
+  // The changed nodes that let each row decide between dates and numbers, whatever a parameter is.
+  std::unordered_set<const Node*> suit_all_values_;
   // What counts in UTC: the calls with the argument that a zone would follow, and texts with null.
   std::unordered_map<const Node*, const Node*> in_utc_;
   std::unordered_map<const Node*, std::string> met_zones_;  // by the first term of an operand

@@ -23,7 +23,19 @@ Result<bool> rewrite_times_of_fill(Types& types, series::ReadSet& read_set) {
 Result<bool> TimePass::run() {
   DUNLIN_TRY(trees_.visit([this](Node& node) { return visit(node); }));
   if (types_.too_deep()) return refusal("the statement is nested too deeply");
-  return has_times_;
+  return has_times_ || may_depend_on_parameters();
+}
+
+// A caller may keep the converted statement for other values, as it would not suit
+// date_part(?1, a - b).
+bool TimePass::may_depend_on_parameters() const {
+  if (trees_.statement().parameters() == 0 || !trees_.root().is_changed()) return false;
+  bool depends = false;
+  sql::walk(trees_.root(), [&](const Node& node) {
+    depends = depends || (node.change != nullptr && !suit_all_values_.contains(&node));
+    return !depends;
+  });
+  return depends;
 }
 
 Result<void> TimePass::visit(Node& node) {

@@ -112,6 +112,12 @@ def test_a_late_value_widens_its_column(nodes, first, late, cast):
         assert table_of(nodes, route, sql)["v"][LAST].as_py() == wanted
 
 
+def test_an_agent_sends_more_than_its_file_holds(nodes):
+    sql = NUMBERS + f"SELECT zeroblob(1000), iif(i = {LAST}, 0.5, i) FROM n"
+    table = pyarrow.ipc.open_stream(body_of(nodes["agent"], sql)).read_all()
+    assert (table[1].to_pylist(), table[0][LAST].as_py()) == ([*range(LAST), 0.5], bytes(1000))
+
+
 def test_a_query_that_fails_late_gives_no_table(nodes):
     sql = NUMBERS + f"SELECT i, abs({-2**63} + ({LAST} - i)) FROM n"
     for route in "own", "connected":
@@ -119,8 +125,6 @@ def test_a_query_that_fails_late_gives_no_table(nodes):
             nodes[route].query(sql)
     with pytest.raises(Refused, match="overflow"):
         body_of(nodes["agent"], sql)
-    with pytest.raises(Refused, match="too_large"):
-        body_of(nodes["agent"], NUMBERS + "SELECT zeroblob(1000) FROM n")
     failed = command(sql, "--data-dir", nodes["gateway"].data)
     assert (failed.returncode != 0, failed.stdout) == (True, b"")
 

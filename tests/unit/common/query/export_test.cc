@@ -193,6 +193,27 @@ TEST_P(TaggedExport, SaysWhatItsFormatCannotHold) {
   EXPECT_THAT(warnings_, testing::HasSubstr("the type of code, open."));
 }
 
+TEST_P(TaggedExport, WarnsOfNamesThatLineProtocolCannotHold) {
+  origin_.define(
+      2, 1, {"disk", {{"drive", FieldType::tag}, {"in", FieldType::tag}, {"v", FieldType::int64}}});
+  Samples samples{.stream = 2, .boot = {}, .base = kStart, .rows = Rows(3)};
+  samples.rows.begin_row(kStart);
+  samples.rows.add_text("C:\\");
+  samples.rows.add_text("a\\b");
+  samples.rows.add_integer(1);
+  origin_.append({samples});
+  origin_.flush();
+  EXPECT_THAT(lines({{"stream", "disk"}})[1], testing::EndsWith(",C:\\,a\\b,1"));
+  EXPECT_THAT(warnings_, testing::HasSubstr(R"("warnings":[])"));
+  for (nlohmann::json request :
+       {nlohmann::json::object(), nlohmann::json{{"every", "1d"}}, nlohmann::json{{"last", 1}}}) {
+    warnings_.clear();
+    request.update({{"stream", "disk"}, {"format", "line"}});
+    lines(request);
+    EXPECT_THAT(warnings_, testing::HasSubstr("for those of drive.")) << request;
+  }
+}
+
 INSTANTIATE_TEST_SUITE_P(Tag, TaggedExport, testing::Values("room", "name"));
 
 }  // namespace

@@ -42,9 +42,35 @@ class SeriesExport : public storage::fleet::FleetTest {
     origin_.flush();
   }
 
+  // Writes a reading for each of some further rooms.
+  void write_rooms(int first, int end) {
+    Samples samples{.stream = 1, .boot = {}, .base = kStart, .rows = Rows(2)};
+    for (int i = first; i < end; ++i) {
+      const std::string room = "r" + std::to_string(i);
+      samples.rows.begin_row(kStart);
+      samples.rows.add_text(room);
+      samples.rows.add_integer(5);
+      written_.push_back("air,name=node,room=" + room + " t=0.5 " + std::to_string(kStart) + "000");
+    }
+    origin_.append({samples});
+    origin_.flush();
+  }
+
   // Returns the exported lines, or the text of the error. Calls `between` after each page.
   Lines lines(nlohmann::json request, const std::function<void(int page)>& between = {}) {
     Reader reader = Reader::open(path_).value();
+    const auto count = [](unsigned, void* rows, void* statement, void*) {
+      const std::string_view sql = sqlite3_sql(static_cast<sqlite3_stmt*>(statement));
+      *static_cast<std::size_t*>(rows) += sql.contains("history_series") ? 1 : 0;
+      return 0;
+    };
+    EXPECT_TRUE(reader
+                    .scan(std::chrono::seconds(1),
+                          [&](series::Snapshot& snapshot) {
+                            sqlite3_trace_v2(snapshot.db->raw(), SQLITE_TRACE_ROW, count, &listed_);
+                            return Result<void>();
+                          })
+                    .ok());
     request.update({{"stream", "air"}, {"format", "line"}});
     Lines out;
     for (int number = 1; number == 1 || !request["next"].is_null(); ++number) {
@@ -77,6 +103,7 @@ class SeriesExport : public storage::fleet::FleetTest {
   storage::fleet::Origin origin_{*store_, 1};
   Lines written_;
   std::uint64_t decoded_ = 0;
+  std::size_t listed_ = 0;  // the series that were read from the index
   const nlohmann::json all_ = nlohmann::json::object();
 };
 
@@ -108,6 +135,28 @@ TEST_F(SeriesExport, HasEachReadingOnceWhileOthersArriveAndAreCompacted) {
     EXPECT_TRUE(page % 2 == 1 || test::compact_all(*store_).ok());
   });
   EXPECT_EQ(by_series(all), by_series(written_by_time()));
+}
+
+TEST_F(SeriesExport, APageListsOnlyItsOwnSeries) {
+  write_rooms(100, 1100);
+  write(kMinutes, 4 * kMinutes);  // pages cut room 0
+  ASSERT_TRUE(test::compact_all(*store_).ok());
+  write_rooms(1090, 1110);  // ten of these series are only in the head
+  const Lines all =
+      lines(all_, [this](int page) { EXPECT_TRUE(page != 9 || test::compact_all(*store_).ok()); });
+  EXPECT_EQ(by_series(all), by_series(written_));
+  EXPECT_LT(listed_, 7U * 1040);
+}
+
+TEST_F(SeriesExport, GoesOnWhenOtherExportsHaveTakenTheRoomOfItsList) {
+  write_rooms(100, 600);
+  ASSERT_TRUE(test::compact_all(*store_).ok());
+  Reader other = Reader::open(path_).value();
+  const Lines all = lines(all_, [&other](int page) {
+    for (int i = 0; page == 2 && i < 32; ++i)
+      EXPECT_TRUE(export_page(other, {{"stream", "air"}}, 100).ok());
+  });
+  EXPECT_EQ(by_series(all), by_series(written_));
 }
 
 // A series with a new name would move in the order, so that it came twice or never.

@@ -170,6 +170,19 @@ TEST_F(Scripts, AFilledValueStaysWhenANewWriteChangesItsSource) {
   expect_everywhere("SELECT k, c, f FROM t", "1|50.0|11.0\n2|5.0|\n");
 }
 
+TEST_F(Scripts, AFillRefusesToComputeWithTheYearOfADate) {
+  desk.define("CREATE TABLE r(k PRIMARY KEY, opened DATE, n); INSERT INTO r VALUES(1, NULL, 3)");
+  desk.write("INSERT INTO r VALUES(2, '2026-03-01', 5)");
+  van.pull(desk);
+  const std::string start = "MIGRATION 1 'due'; ALTER TABLE r ADD due; UPDATE r SET due = ";
+  for (const char* const value : {"opened + 7", "opened * 1", "1 WHERE opened - 7 = 2019"})
+    EXPECT_SAYS(refused(start + value), "write date(x, '+7 days')");
+  // Sums of numbers stay fills, so they cover a late row.
+  desk.define(start + "date(opened, '+7 days'); ALTER TABLE r ADD m; UPDATE r SET m = n + 1");
+  van.write("INSERT INTO r VALUES(3, '2026-03-30', 7)");
+  expect_everywhere("SELECT due, m FROM r ORDER BY k", "|4\n2026-03-08|6\n2026-04-06|8\n");
+}
+
 TEST_F(Scripts, TwoNodesApplyOneMigrationApart) {
   const std::string sql =
       "MIGRATION 1 'kinds'; CREATE TABLE kinds(id INTEGER PRIMARY KEY, name TEXT);"

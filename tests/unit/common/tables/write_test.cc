@@ -267,18 +267,35 @@ TEST_F(WriteTest, RefusesAParameterThatSqliteCannotBind) {
 }
 
 TEST_F(WriteTest, CompilesARepeatedStatementOfAScriptOnce) {
-  a_.define("CREATE TABLE t(k INTEGER PRIMARY KEY, n INTEGER); INSERT INTO t VALUES(1, 0)");
-  const std::string statement = "UPDATE t SET n = n + 1";
-  std::string script;
-  for (int i = 0; i < 50; ++i) script += statement + "; -- again\n";
-  a_.write(script);
-  EXPECT_EQ(a_.query("SELECT n FROM t"), "50\n");
-  // A cache whose keys have the rest of the script would copy that for each statement.
-  sqlite3* const db = a_.tables().store().db().raw();
-  int compiled = 0;
-  for (auto* each = sqlite3_next_stmt(db, nullptr); each; each = sqlite3_next_stmt(db, each))
-    compiled += std::string_view(sqlite3_sql(each)).ends_with(statement) ? 1 : 0;
-  EXPECT_EQ(compiled, 1);
+  a_.define("CREATE TABLE t(k TEXT PRIMARY KEY, n INTEGER, v); INSERT INTO t VALUES('a', 0, 0)");
+  for (const std::string column : {"n", "v"}) {
+    const std::string start = "UPDATE t SET " + column + " = ";
+    std::string script;
+    for (int i = 0; i < 50; ++i) script.append(start).append(column).append(" + 1; -- again\n");
+    a_.write(script);
+    for (int i = 0; i < 5; ++i)
+      a_.write(Sql{start + column + " + ?1 WHERE k = ?2", {i, std::string("a")}});
+    EXPECT_EQ(a_.query("SELECT " + column + " FROM t"), "60\n");
+    // A cache whose keys have the rest of the script would copy that for each statement.
+    sqlite3* const db = a_.tables().store().db().raw();
+    int compiled = 0;
+    for (auto* each = sqlite3_next_stmt(db, nullptr); each; each = sqlite3_next_stmt(db, each))
+      compiled += std::string_view(sqlite3_sql(each)).starts_with(start) ? 1 : 0;
+    EXPECT_EQ(compiled, 2) << column;
+  }
+}
+
+TEST_F(WriteTest, ARepeatedStatementGetsTheConversionsOfItsOwnValues) {
+  a_.define("CREATE TABLE t(k PRIMARY KEY, a, b, v); INSERT INTO t VALUES(1, 4, 0, 0)");
+  const auto result = [this](const std::string& value, Value parameter) {
+    a_.write(Sql{"UPDATE t SET v = " + value, {std::move(parameter)}});
+    return a_.query("SELECT v FROM t");
+  };
+  EXPECT_EQ(result("a + ?1", std::string("3")), "7\n");
+  a_.write("UPDATE t SET a = '2026-03-04', b = '2026-03-01 19:00'");
+  EXPECT_EQ(result("a + ?1", 3), "2026-03-07\n");
+  EXPECT_EQ(result("date_part(?1, a - b)", std::string("day")), "2\n");
+  EXPECT_EQ(result("date_part(?1, a - b)", std::string("hour")), "5\n");
 }
 
 TEST_F(WriteTest, StopsAScriptWhoseDefinitionsCannotFit) {

@@ -87,6 +87,13 @@ TEST(FormatTable, RealsHaveTheDigitsThatAnotherLibraryReadsBack) {
             "100000.0 -0.000012 1000000000000.0");
 }
 
+TEST(FormatTable, DecimalsOfEveryLengthHaveNoNeedlessZero) {
+  for (const std::string whole : {"0", "7", "10", "99", "100", "-305", "12000", "999999999"}) {
+    for (const char* const places : {".0", ".5", ".05", ".999", ".00001", ".100001"})
+      EXPECT_EQ(plain_text(std::stod(whole + places)), whole + places);
+  }
+}
+
 TEST(FormatTable, BatchesGiveTheTextOfTheirRows) {
   using enum BatchColumn::Form;
   constexpr std::size_t kRows = 3000;
