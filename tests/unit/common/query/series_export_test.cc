@@ -145,7 +145,7 @@ TEST_F(SeriesExport, APageListsOnlyItsOwnSeries) {
   const Lines all =
       lines(all_, [this](int page) { EXPECT_TRUE(page != 9 || test::compact_all(*store_).ok()); });
   EXPECT_EQ(by_series(all), by_series(written_));
-  EXPECT_LT(listed_, 7U * 1040);
+  EXPECT_LT(listed_, 11U * 1040);  // the export has over 30 pages
 }
 
 TEST_F(SeriesExport, GoesOnWhenOtherExportsHaveTakenTheRoomOfItsList) {

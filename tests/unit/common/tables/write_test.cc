@@ -280,7 +280,7 @@ TEST_F(WriteTest, CompilesARepeatedStatementOfAScriptOnce) {
     sqlite3* const db = a_.tables().store().db().raw();
     int compiled = 0;
     for (auto* each = sqlite3_next_stmt(db, nullptr); each; each = sqlite3_next_stmt(db, each))
-      compiled += std::string_view(sqlite3_sql(each)).starts_with(start) ? 1 : 0;
+      compiled += std::string_view(sqlite3_sql(each)).contains(start) ? 1 : 0;
     EXPECT_EQ(compiled, 2) << column;
   }
 }

@@ -39,8 +39,8 @@ class ChangedLogs : public storage::fleet::FleetTest, public testing::WithParamI
   void SetUp() override {
     *store_ = *storage::LogStore::open({.path = path_,
                                         .fresh_epoch = Epoch{1},
-                                        .authority = authority_.log().node,
-                                        .history = GetParam()},
+                                        .history = GetParam(),
+                                        .authority = authority_.log().node},
                                        own_key_->node(), *verifier_, nullptr);
     for (Origin* const each : {&one_, &two_})
       each->define(1, 1, {"air", {{"room", FieldType::tag}, {"t", FieldType::int64}}});
