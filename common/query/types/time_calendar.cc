@@ -133,7 +133,13 @@ Result<void> TimePass::convert_part_of_length(Node& call, const Side& length) {
   if (part == nullptr)
     return refusal(spelled(length) +
                    " is a length; divide its seconds, as in extract(epoch FROM x) / 3600");
-  call.respell({"(to_integer(", length.node, ")" + std::string(part)});
+  std::vector<sql::Piece> pieces{"(to_integer(", length.node, ")" + std::string(part)};
+  // The statement must keep a parameter that names the field.
+  if (call.first->kind != Kind::text) {
+    pieces.insert(pieces.begin(), {"iif(", call.first, " IS NULL, NULL, "});
+    pieces.emplace_back(")");
+  }
+  call.respell(std::move(pieces));
   return {};
 }
 

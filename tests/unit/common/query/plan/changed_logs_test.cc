@@ -144,7 +144,8 @@ TEST_P(ChangedLogs, ACustomerSeesThePlanOfOnlyHerOwnQueries) {
   one_.define(2, 1, {"secret", {{"t", FieldType::int64}}});
   storage::Connection tables = *storage::Connection::open(
       folder_.file("tables.db"), SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);
-  DUNLIN_ASSERT_OK(tables.execute("CREATE TABLE fleet_labels(node, label, attached, time)"));
+  DUNLIN_ASSERT_OK(tables.execute(
+      "CREATE TABLE dunlin_building(x); CREATE TABLE fleet_labels(node, label, attached, time)"));
   DUNLIN_ASSERT_OK(tables.run("INSERT INTO fleet_labels VALUES (?, 'acme', 1, 1)", two_.node()));
   Reader customer = *Reader::open(path_, {}, {"acme"});
   for (const auto& [way, sql] : kQuestions) {
