@@ -6,14 +6,18 @@ dunlin_library(gateway_history
     copy_messages.cc
     copy_source.cc
     definitions.cc
+    derived.cc
     expire.cc
     job.cc
+    merges.cc
+    new_chunks.cc
     peer_link.cc
     ranges.cc
     rollups.cc
     scrubber.cc
     settle.cc
     series_room.cc
+    sorter.cc
     transfer.cc
     truncate.cc
     feature.cc

@@ -10,6 +10,7 @@
 #include "common/storage/history/unused_definitions.h"
 #include "common/storage/row_values.h"
 #include "gateway/history/definitions.h"
+#include "gateway/history/merges.h"
 #include "gateway/history/scrubber.h"
 
 namespace dunlin::gateway::history {
@@ -27,12 +28,17 @@ constexpr Duration kSettle = seconds(5);
 constexpr Duration kQuiet = seconds(5);
 constexpr Duration kTidyAgain = std::chrono::hours(1);
 constexpr std::uint64_t kTidiedReadingsMin = 256, kHeadReadingsMin = 1024;
+// A backlog that brings this many readings within kSettle waits in the head, within these bounds.
+constexpr std::uint64_t kBacklogReadingsMin = 25'000, kHeldReadingsMax = 2'000'000;
+constexpr Duration kHoldMax = seconds(30);
 constexpr Duration kDay = std::chrono::hours(24);
 
 // Gives the series of a node that have had readings lately a last turn to merge their chunks.
 Result<void> mark_for_merging(Job& job, const NodeId& node) {
-  DUNLIN_ASSIGN(Statement select, job.db.cached("SELECT id FROM history_series WHERE node = ?1"
-                                                " AND content = 2 AND NOT dirty"));
+  if (!job.options.merges) return {};
+  DUNLIN_ASSIGN(Statement select, job.db.cached(R"sql(
+SELECT id FROM history_series s WHERE node = ?1 AND content = 2 AND NOT dirty
+  AND (SELECT 1 FROM history_index WHERE series = s.id LIMIT 1 OFFSET 1))sql"));
   std::vector<std::int64_t> ids;
   select.with(node.bytes);
   DUNLIN_FOR_EACH_ROW(select) {
@@ -41,10 +47,9 @@ Result<void> mark_for_merging(Job& job, const NodeId& node) {
   for (const std::int64_t id : ids) {
     History::Page page{id, 0, kAllTimes, true, 2};
     DUNLIN_ASSIGN(const std::vector<ChunkInfo> last, job.history.next(page));
-    if (last.size() < 2 || last[0].log != last[1].log || last[0].state != last[1].state ||
-        last[1].readings >= std::min<std::uint64_t>(kChunkRowsMax / 2, 15 * last[0].readings))
-      continue;
+    if (due_merges(job, {id}, last, true).empty()) continue;
     job.write([id, times = last[0].times](History& to) { return to.mark_dirty(id, times); });
+    DUNLIN_TRY(job.commit_if_large());
   }
   return {};
 }
@@ -99,7 +104,7 @@ Result<void> Compactor::refresh() {
   }
   // A segment up to this one has its log in the catalog, unless its definitions are missing.
   DUNLIN_ASSIGN(const std::int64_t newest,
-                follower_.db().query_integer("SELECT ifnull(max(id), 0) FROM segments"));
+                follower_.db().cached_integer("SELECT ifnull(max(id), 0) FROM segments"));
   if (newest > (newest_.empty() ? counted_ : newest_.back().second))
     newest_.emplace_back(now_, newest);
   DUNLIN_TRY(follower_.poll());
@@ -165,19 +170,42 @@ Result<void> Compactor::follow_catalog(Job& job) {
   return {};
 }
 
+Result<std::map<std::int64_t, Compactor::Coming>> Compactor::count_coming(Job& job) const {
+  constexpr UtcMicros kMinute = 60'000'000;
+  DUNLIN_ASSIGN(Statement select, job.db.cached(R"sql(
+SELECT log, sum(readings), sum(readings * (time_max < ?2)) FROM segments NOT INDEXED
+WHERE compacted = 0 AND id > ?1 GROUP BY log)sql"));
+  std::map<std::int64_t, Coming> coming;
+  select.with(counted_, job.now.utc - kMinute);
+  DUNLIN_FOR_EACH_ROW(select) {
+    coming[select.integer(0)] = {loaded(select.integer(1)), loaded(select.integer(2))};
+  }
+  return coming;
+}
+
+// One pass over a whole backlog makes long chunks at once. Live readings never wait for more,
+// because dashboards read them.
+bool Compactor::awaits_backlog(Log& log, Coming coming) const {
+  if (!log.held && coming.backlog >= kBacklogReadingsMin) log.held = now_;
+  const std::uint64_t room = options_.bytes_max == 0 ? UINT64_MAX : options_.bytes_max / 1024;
+  return log.held && coming.readings >= kHeadReadingsMin && now_ < *log.held + kHoldMax &&
+         log.head_readings < std::min(kHeldReadingsMax, room);
+}
+
 // Takes a bounded number of steps, so that a long backlog does not hold up all other work.
-Result<void> Compactor::append(Job& job, const Catalog::Log& known, Log& log) {
+Result<void> Compactor::append(Job& job, const Catalog::Log& known, Log& log, bool ends) {
   constexpr int kStepsMax = 8;
-  if (log.resume == 1) log.failure.reset();
+  if (log.resume == 1) {
+    log.failure.reset();
+    log.head_readings = 0;
+  }
+  DUNLIN_ASSIGN(Statement count, job.db.cached("SELECT count(*) FROM history_series"
+                                               " WHERE node = ?1 AND content = 2"));
+  DUNLIN_TRY(count.with(known.log.node.bytes).step());
+  log.series = loaded(count.integer(0));
+  count.reset();
   for (int step = 0; step < kStepsMax; ++step) {
-    DUNLIN_ASSIGN(Statement count, job.db.cached("SELECT count(*) FROM history_series"
-                                                 " WHERE node = ?1 AND content = 2"));
-    DUNLIN_TRY(count.with(known.log.node.bytes).step());
-    log.series = loaded(count.integer(0));
-    count.reset();
-    if (log.resume == 1) log.head_readings = 0;
-    DUNLIN_ASSIGN(const Appended done,
-                  append_segments(job, known, {log.resume, counted_, 5 * log.series}));
+    DUNLIN_ASSIGN(const Appended done, append_segments(job, known, {log.resume, counted_, ends}));
     if (done.failure) {
       log.failure = std::make_unique<Problem>(make_problem(
           "storage_failed",
@@ -204,6 +232,8 @@ Result<void> Compactor::compact(Job& job, Haste haste) {
   behind_ = false;
   const std::int64_t overdue = arrivals_.held_for(kDay);
   std::set<NodeId> quiet;
+  std::optional<std::map<std::int64_t, Coming>> coming;
+  DUNLIN_TRY(job.commit());
   for (const Catalog::Log& known : catalog_->logs()) {
     const auto found = logs_.find(known.id);
     if (found == logs_.end() || holds_tables(known.log.track)) continue;
@@ -217,16 +247,24 @@ Result<void> Compactor::compact(Job& job, Haste haste) {
                       (log.head_readings >= std::max(log.threshold() / 8, kHeadReadingsMin) &&
                        now_ >= log.not_before + std::chrono::minutes(5));
     if (haste == Haste::due && !tidy && !full && log.resume == 1) continue;
+    if (!coming) {
+      DUNLIN_ASSIGN(coming, count_coming(job));
+    }
+    const Coming more = (*coming)[known.id];
+    if (haste == Haste::due && !tidy && log.resume == 1 && awaits_backlog(log, more)) continue;
     log.not_before = now_ + kSettle;
-    DUNLIN_TRY(append(job, known, log));
-    if (!tidy || log.resume > 1) continue;
-    if (quiet.insert(known.log.node).second) DUNLIN_TRY(mark_for_merging(job, known.log.node));
+    DUNLIN_TRY(append(job, known, log, tidy || (log.held && more.readings < kHeadReadingsMin)));
+    if (log.resume > 1) continue;
+    log.held.reset();
+    if (!tidy) continue;
+    quiet.insert(known.log.node);
     log.tidied = now_;
     log.since_tidied = 0;
   }
   DUNLIN_TRY(job.commit());
   // Truncating first leaves room for the merged chunks.
   if (job.has_written()) DUNLIN_TRY(truncate_logs(job));
+  for (const NodeId& node : quiet) DUNLIN_TRY(mark_for_merging(job, node));
   return settle(job, quiet);
 }
 

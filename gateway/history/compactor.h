@@ -39,12 +39,17 @@ class Compactor {
     Seq resume = 1;                   // where an unfinished pass over the head goes on
     Instant arrived{}, not_before{};  // when the last segment was seen, and the earliest next pass
     std::optional<Instant> tidied = {};
+    std::optional<Instant> held = {};  // since when a pass has waited for the rest of a backlog
     // A Problem is large, and most logs have none, so these members are allocated on demand.
     std::unique_ptr<Problem> failure = {}, crowded = {};
     Instant crowded_at{};  // when readings last exceeded the quota of series
 
     std::uint64_t threshold() const;
     bool wants_tidying(Instant now) const;
+  };
+  // The readings of a log that have come too lately to be compacted.
+  struct Coming {
+    std::uint64_t readings = 0, backlog = 0;  // all, and those that are older than a minute
   };
   // Which logs a round compacts.
   enum class Haste { due, all, all_and_merge };
@@ -53,7 +58,9 @@ class Compactor {
   Result<void> refresh();
   Result<void> count_arrivals(std::int64_t up_to);
   Result<void> follow_catalog(Job& job);
-  Result<void> append(Job& job, const Catalog::Log& known, Log& log);
+  Result<std::map<std::int64_t, Coming>> count_coming(Job& job) const;  // by row id
+  bool awaits_backlog(Log& log, Coming coming) const;
+  Result<void> append(Job& job, const Catalog::Log& known, Log& log, bool ends);
   Result<void> compact(Job& job, Haste haste);
   Result<void> compact_head(Job& job, Haste haste);
   Result<void> expire(Job& job, bool now);

@@ -188,6 +188,7 @@ Result<LocalLog> LocalLog::read(Job& job, const LogId& log) {
 }
 
 Result<void> append_head(Job& job, const Catalog::Log& log) {
+  DUNLIN_TRY(job.commit());
   DUNLIN_ASSIGN(const std::int64_t newest,
                 job.db.query_integer("SELECT ifnull(max(id), 0) FROM segments"));
   for (std::optional<Seq> from = 1; from;) {

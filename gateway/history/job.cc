@@ -56,6 +56,7 @@ void Job::remove(const ChunkInfo& chunk) {
 Result<void> Job::commit() {
   const std::vector<Change> changes = std::exchange(changes_, {});
   bytes_ = 0;
+  begun_.clear();
   if (stop_.stop_requested()) return {Errc::closed, "the gateway is stopping"};
   if (changes.empty()) return {};
   has_written_ = true;
@@ -78,6 +79,12 @@ Result<void> Job::commit_if_large() {
   const bool large =
       bytes_ >= kLargeBytes || (options.bytes_max > 0 && bytes_ >= options.bytes_max / 32);
   return large || stop_.stop_requested() ? commit() : Result<void>();
+}
+
+Result<void> Job::begin_with(const NodeId& node) {
+  if (begun_.contains(node)) DUNLIN_TRY(commit());
+  begun_.insert(node);
+  return {};
 }
 
 series::Resolver& Job::resolver() {
@@ -137,8 +144,9 @@ void sort_rows(const ChunkRows& rows, std::span<std::uint32_t> order) {
   if (!std::ranges::is_sorted(order, {}, place)) std::ranges::stable_sort(order, {}, place);
 }
 
-void add_chunks(Job& job, const ChunkRecord& like, const ChunkRows& rows,
-                std::span<const std::uint32_t> order, std::optional<UtcMicros> started) {
+std::vector<ChunkRecord> make_chunks(const ChunkRecord& like, const ChunkRows& rows,
+                                     std::span<const std::uint32_t> order,
+                                     std::optional<UtcMicros> started) {
   constexpr std::size_t kCellsMax = 64 * 1024;
   std::size_t rows_max = std::min(kChunkRowsMax, kCellsMax / (rows.columns.size() + 1));
   const auto window = [&](std::uint32_t row) {
@@ -149,6 +157,7 @@ void add_chunks(Job& job, const ChunkRecord& like, const ChunkRows& rows,
     rows_max = std::clamp<std::size_t>(
         kSample * kChunkBytesMax / rows.encode(order.first(kSample)).size(), 1, rows_max);
   }
+  std::vector<ChunkRecord> chunks;
   while (!order.empty()) {
     const auto in_window = static_cast<std::size_t>(
         std::ranges::upper_bound(order, window(order[0]), {}, window) - order.begin());
@@ -165,9 +174,15 @@ void add_chunks(Job& job, const ChunkRecord& like, const ChunkRows& rows,
       rows_max = std::max<std::size_t>(size * (kChunkBytesMax * 7 / 8) / chunk.body.size(), 1);
       continue;
     }
-    job.add(std::move(chunk));
+    chunks.push_back(std::move(chunk));
     order = order.subspan(size);
   }
+  return chunks;
+}
+
+void add_chunks(Job& job, const ChunkRecord& like, const ChunkRows& rows,
+                std::span<const std::uint32_t> order, std::optional<UtcMicros> started) {
+  for (ChunkRecord& chunk : make_chunks(like, rows, order, started)) job.add(std::move(chunk));
 }
 
 std::optional<UtcMicros> started_of(const ChunkRecord& record, const ChunkRows& rows) {

@@ -42,6 +42,9 @@ class Job {
   // Returns `backpressure` after a rollback, and `closed` when the gateway stops.
   Result<void> commit();
   Result<void> commit_if_large();
+  // Commits if a call since the last commit has named the same node. Work that reads the series
+  // of a node and then overwrites them calls this first.
+  Result<void> begin_with(const NodeId& node);
   bool has_written() const { return has_written_; }
   void note_written() { has_written_ = true; }  // for changes that bypass commit()
 
@@ -67,6 +70,7 @@ class Job {
   series::Snapshot snapshot_;
   std::optional<series::Resolver> resolver_;
   std::vector<Change> changes_;
+  std::set<NodeId> begun_;
   std::size_t bytes_ = 0;
   bool has_written_ = false;
 };
@@ -84,7 +88,11 @@ inline std::int64_t window_of(UtcMicros time) {
 
 // Sorts some rows by time, and then in the order in which they were written.
 void sort_rows(const ChunkRows& rows, std::span<std::uint32_t> order);
-// Adds sorted readings as one or more chunks. The arguments are those of storage::record_of().
+// Encodes sorted readings as one or more chunks. The arguments are those of storage::record_of().
+std::vector<ChunkRecord> make_chunks(const ChunkRecord& like, const ChunkRows& rows,
+                                     std::span<const std::uint32_t> order,
+                                     std::optional<UtcMicros> started);
+// Adds these chunks as unresolved ones.
 void add_chunks(Job& job, const ChunkRecord& like, const ChunkRows& rows,
                 std::span<const std::uint32_t> order, std::optional<UtcMicros> started);
 // Returns that `started` for the decoded rows of a record.
@@ -105,10 +113,11 @@ struct Appended {
 };
 struct HeadRange {
   Seq from = 1;
-  std::int64_t arrived_by = 0;      // leave segments with greater ids
-  std::uint64_t readings_full = 0;  // take this many readings, even if they need much memory
+  std::int64_t arrived_by = 0;  // leave segments with greater ids
+  bool ends = false;  // no further readings are expected soon, so the last step merges eagerly
 };
-// Moves the readings of the next head segments of a log into unresolved chunks. Does not commit.
+// Moves the readings of the next head segments of a log into chunks, and leaves the commit to the
+// caller. The job must have no uncommitted changes of chunks, except those of this function.
 Result<Appended> append_segments(Job& job, const Catalog::Log& log, const HeadRange& range);
 // Sorts the readings whose time has become known into their series.
 Result<void> place_untimed(Job& job);

@@ -38,7 +38,10 @@ Result<bool> SeriesRoom::take(std::uint64_t definition) {
     DUNLIN_TRY(count.with(log_.node.bytes).step());
     of_node_ = storage::loaded(count.integer(0));
   }
-  DUNLIN_ASSIGN(const std::string token, token_of(log_, definition));
+  if (!tokens_.contains(definition)) {
+    DUNLIN_ASSIGN(tokens_[definition], token_of(log_, definition));
+  }
+  const std::string& token = tokens_[definition];
   // Most gateways have fewer series than one quota, which spares them the count by token.
   if (*of_node_ >= job_.options.writer_series) {
     if (!job_.options.is_gateway(log_.node)) return false;

@@ -21,6 +21,7 @@ class SeriesRoom {
   std::optional<std::uint64_t> of_node_;
   // Until `counted_`, this has only the series that take() has added.
   std::map<std::string, std::uint64_t> of_token_;
+  std::map<std::uint64_t, std::string> tokens_;  // by definition of this log
   bool counted_ = false;
 };
 

@@ -1,10 +1,9 @@
 // Brings dirty series into the form that is fast to read.
 #include <numeric>
 
-#include "common/series/scan/newest.h"
 #include "common/storage/meta.h"
-#include "gateway/history/job.h"
-#include "gateway/retention/cached_hours.h"
+#include "gateway/history/derived.h"
+#include "gateway/history/merges.h"
 
 namespace dunlin::gateway::history {
 
@@ -13,8 +12,6 @@ namespace {
 using series::SegmentRows;
 using series::StoredSeries;
 using State = ChunkInfo::State;
-
-const series::WantedFields kValues{.entries = true, .no_tags = true};
 
 // Readers resolve mixed series themselves, so only purges concern their chunks.
 storage::Stamp stamp_for(const StoredSeries& series) {
@@ -25,9 +22,7 @@ storage::Stamp stamp_for(const StoredSeries& series) {
 
 // ---- merging ----
 
-using Chunks = std::span<const ChunkInfo* const>;
-
-Result<void> merge(Job& job, const SeriesInfo& series, Chunks chunks) {
+Result<void> merge(Job& job, const SeriesInfo& series, const Merge& chunks) {
   std::map<ChunkShape, std::pair<ChunkRecord, ChunkRows>> by_shape;
   for (const ChunkInfo* const chunk : chunks) {
     DUNLIN_ASSIGN(const std::optional<ChunkRecord> record, job.read(series, *chunk));
@@ -48,97 +43,16 @@ Result<void> merge(Job& job, const SeriesInfo& series, Chunks chunks) {
   return job.commit_if_large();
 }
 
-// Merges neighbours of similar sizes, so that a reading is rewritten only a few times.
-Result<void> merge_similar(Job& job, const SeriesInfo& series, Chunks run, bool eagerly) {
-  if (run.size() < (eagerly ? 2U : 8U)) return {};
-  const auto largest = std::ranges::max_element(run, {}, &ChunkInfo::readings);
-  std::uint64_t total = 0;
-  for (const ChunkInfo* const each : run) total += each->readings;
-  if ((*largest)->readings <= (eagerly ? total - total / 16 : total / 4))
-    return merge(job, series, run);
-  DUNLIN_TRY(merge_similar(job, series, {run.begin(), largest}, eagerly));
-  return merge_similar(job, series, {largest + 1, run.end()}, eagerly);
-}
-
-// `all` are of one log, schema and state, and sorted by their first times.
-Result<void> merge_alike(Job& job, const SeriesInfo& series, Chunks all, bool eagerly) {
-  constexpr std::uint64_t kCellsMax = 1 << 19;
-  const Catalog::Shape* const shape =
-      job.catalog.definition(all[0]->log.node, all[0]->log.epoch, all[0]->definition);
-  if (shape == nullptr) return {};
-  const std::uint64_t width = shape->as_written().size() + 3;
-  const auto is_short = [&](std::size_t i) {
-    return all[i]->readings < kChunkRowsMax / 2 && all[i]->bytes < kChunkBytesMax * 3 / 8 &&
-           all[i]->readings * width < kCellsMax / 16;
-  };
-  for (std::size_t begin = 0, end = 1; begin < all.size(); begin = end++) {
-    bool overlaps = false;
-    UtcMicros last = all[begin]->times.last;
-    for (std::uint64_t cells = 0; end < all.size() && cells < kCellsMax; ++end) {
-      const bool within = all[end]->times.first < last && !series.key.is_mixed();
-      if (!within && !(is_short(end - 1) && is_short(end) && !overlaps &&
-                       window_of(all[end]->times.first) == window_of(last)))
-        break;
-      if (within && !overlaps && end - begin > 1) {  // the overlap gets a run of its own
-        end -= 1;
-        break;
-      }
-      overlaps = overlaps || within;
-      last = std::max(last, all[end]->times.last);
-      cells += all[end]->readings * width + all[end]->bytes;
-    }
-    const Chunks run = all.subspan(begin, end - begin);
-    DUNLIN_TRY(overlaps ? merge(job, series, run) : merge_similar(job, series, run, eagerly));
-  }
-  return {};
-}
-
 Result<void> merge_series(Job& job, const SeriesInfo& series, bool eagerly) {
-  constexpr std::int64_t kAround = 32, kDirtyMax = 10'000;
   if (!job.options.merges || series.key.tags == storage::SeriesKey::kUntimed) return {};
-  History::Page before{series.id, 0, {kAllTimes.first, series.dirty.first}, true, kAround};
-  DUNLIN_ASSIGN(std::vector<ChunkInfo> chunks, job.history.next(before));
-  History::Page rest{series.id, series.span_max, kAllTimes, false, kAround};
-  rest.after = {series.dirty.first, kAllTimes.last};
-  for (bool more = true; more && std::ssize(chunks) < kDirtyMax;) {
-    more = rest.after->first <= series.dirty.last;
-    DUNLIN_ASSIGN(const std::vector<ChunkInfo> found, job.history.next(rest));
-    chunks.insert(chunks.end(), found.begin(), found.end());
-    more = more && std::ssize(found) == kAround;
-  }
-  const auto kind = [](const ChunkInfo* each) {
-    return std::tie(each->log, each->definition, each->boot, each->senders, each->state,
-                    each->shown_tags);
-  };
-  std::vector<const ChunkInfo*> raw;
-  for (const ChunkInfo& each : chunks) {
-    if (each.has_readings()) raw.push_back(&each);
-  }
-  std::ranges::sort(raw, {}, [&](const ChunkInfo* each) {
-    return std::tuple(kind(each), each->times.first, each->times.last, each->id);
-  });
-  for (auto begin = raw.begin(), end = begin; begin != raw.end(); begin = end) {
-    while (end != raw.end() && kind(*end) == kind(*begin)) ++end;
-    DUNLIN_TRY(merge_alike(job, series, {begin, end}, eagerly));
-  }
-  return raw.size() == chunks.size() ? Result<void>() : merge_rollups(job, series, chunks);
+  DUNLIN_ASSIGN(const std::vector<ChunkInfo> chunks, chunks_around(job, series, series.dirty));
+  for (const Merge& each : due_merges(job, series, chunks, eagerly))
+    DUNLIN_TRY(merge(job, series, each));
+  if (std::ranges::all_of(chunks, &ChunkInfo::has_readings)) return {};
+  return merge_rollups(job, series, chunks);
 }
 
 // ---- resolving ----
-
-// Sets the `fields` of a chunk, and returns its rollups if they spare queries much work.
-Bytes describe(const SegmentRows& rows, ChunkInfo& info) {
-  constexpr std::uint64_t kReadingsPerHour = 16;
-  info.fields = 0;
-  for (std::size_t i = 0; const series::FieldColumn& field : rows.chunk().fields) {
-    const bool has = field.decoded() && field.cells().only != CellTag::missing;
-    info.fields |= std::uint64_t{has} << i++ % 64;
-  }
-  const auto hours =
-      static_cast<std::uint64_t>((info.times.last - info.times.first) / series::kHourMicros);
-  if ((hours + 8) * kReadingsPerHour > info.readings) return {};
-  return cached_hours(rows);
-}
 
 // Splits a chunk by the states and the shown tags of its readings, and stores their changed cells.
 Result<void> store_resolved(Job& job, const series::Chunk& chunk, const ChunkRecord& record,
@@ -281,8 +195,6 @@ Result<void> delete_purged(Job& job, const SeriesInfo& series) {
 
 // ---- the newest values ----
 
-using NewestValues = std::map<std::string_view, series::Newest>;  // by field
-
 // Adds the newest values of the chunks of some times. Returns false if only rollups have one, or
 // if a chunk is unresolved.
 Result<bool> search_newest(Job& job, const StoredSeries& series, TimeSpan times,
@@ -294,20 +206,12 @@ Result<bool> search_newest(Job& job, const StoredSeries& series, TimeSpan times,
       const std::optional<series::Chunk> chunk = job.resolver().chunk(series, info);
       if (!chunk || (info.state != State::visible && info.has_readings())) continue;
       if (info.has_readings() && info.stamp == storage::kUnresolved) return false;
-      bool decoded = false;
-      for (std::size_t i = 0; i < chunk->shape->fields.size(); ++i) {
-        const Field& field = chunk->shape->fields[i];
-        if (field.type == FieldType::tag || (info.fields >> i % 64 & 1) == 0) continue;
-        const auto known = out.find(field.name);
-        if (known != out.end() && known->second.point.time > info.times.last) continue;
-        if (!info.has_readings()) return false;
-        if (!std::exchange(decoded, true) && !job.resolver().read(*chunk, kValues, rows).ok())
-          return false;
-        if (i >= rows.chunk().fields.size()) break;
-        series::Point point = series::newest_in(rows, *chunk->log, i);
-        if (point.exists() && (known == out.end() || known->second.point.order() < point.order()))
-          out[field.name] = {chunk->log->id, info.definition, i, std::move(point)};
-      }
+      bool newer = false;
+      for (std::size_t i = 0; i < chunk->shape->fields.size() && !newer; ++i)
+        newer = may_be_newer(*chunk, i, out);
+      if (!newer) continue;
+      if (!info.has_readings() || !job.resolver().read(*chunk, kValues, rows).ok()) return false;
+      add_newest(*chunk, rows, out);
     }
     if (std::ssize(chunks) < page.limit) return true;
   }
@@ -315,21 +219,16 @@ Result<bool> search_newest(Job& job, const StoredSeries& series, TimeSpan times,
 
 // Values outside of the dirty times still hold. So a search of all chunks is rare.
 Result<Bytes> find_newest(Job& job, const SeriesInfo& series, const StoredSeries& stored) {
+  std::optional<NewestValues> before = stored_newest(job, series, stored.stamp());
+  bool complete = before.has_value();
   NewestValues values;
   std::vector<std::string_view> doubtful;
-  Result<std::vector<series::Newest>> before = series::decode_newest(series.newest);
-  bool complete = before.ok() && series.stamp == stored.stamp();
-  const auto of_node = job.catalog.logs_of(series.key.node);
-  for (std::size_t i = 0; complete && i < before->size(); ++i) {
-    series::Newest& value = (*before)[i];
-    const auto log = std::ranges::find(of_node, value.log, &Catalog::Log::id);
-    complete = log != of_node.end() && log->definitions->contains(value.definition) &&
-               value.field < log->definitions->at(value.definition)->fields.size();
-    if (!complete) break;
-    value.point.from.log = &*log;
-    const std::string& name = log->definitions->at(value.definition)->fields[value.field].name;
-    if (series.dirty.contains(value.point.time)) doubtful.push_back(name);
-    if (!series.dirty.contains(value.point.time)) values[name] = value;
+  for (auto& [name, value] : std::move(before).value_or(NewestValues())) {
+    if (series.dirty.contains(value.point.time)) {
+      doubtful.push_back(name);
+    } else {
+      values[name] = std::move(value);
+    }
   }
   if (complete) {
     DUNLIN_ASSIGN(complete, search_newest(job, stored, series.dirty, values));
@@ -340,9 +239,7 @@ Result<Bytes> find_newest(Job& job, const SeriesInfo& series, const StoredSeries
     values.clear();
     DUNLIN_ASSIGN(complete, search_newest(job, stored, kAllTimes, values));
   }
-  std::vector<series::Newest> all;
-  for (auto& [name, value] : values) all.push_back(std::move(value));
-  return complete ? series::encode_newest(all) : Bytes();
+  return complete ? encode_newest(std::move(values)) : Bytes();
 }
 
 Result<void> finish_series(Job& job, SeriesInfo series) {

@@ -6,6 +6,7 @@
 #include "common/core/codec/wrapping.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/tags.h"
+#include "common/storage/history/resolved_series.h"
 #include "common/storage/history/unused_definitions.h"
 #include "common/storage/logs/schema.h"
 #include "common/storage/meta.h"
@@ -44,6 +45,63 @@ std::size_t padding_for(std::size_t bytes, std::int64_t page_bytes) {
          local_bytes(bytes + padding + kRowHeaderMax, usable) < wanted)
     padding += 8;
   return padding;
+}
+
+Result<void> run_cached(Connection& db, std::string_view sql, const auto&... values) {
+  DUNLIN_ASSIGN(Statement statement, db.cached(sql));
+  return statement.run(values...);
+}
+
+using TagRows = std::vector<std::pair<std::int64_t, std::int64_t>>;  // keys with their series
+
+// Gives a series its id, and inserts it. Its rows for `history_tags` go to `tags`.
+Result<void> insert_series(Connection& db, SeriesInfo& series, TagRows& tags) {
+  // The record has the id, so asking for it first spares a second write.
+  DUNLIN_ASSIGN(series.id, db.cached_integer(R"sql(
+SELECT 1 + max(ifnull((SELECT seq FROM sqlite_sequence WHERE name = 'history_series'), 0),
+  ifnull((SELECT max(id) FROM history_series), 0)))sql"));
+  DUNLIN_ASSIGN(const std::vector<std::int64_t> keys, keys_of(series.key));
+  for (const std::int64_t key : keys) tags.emplace_back(key, series.id);
+  return run_cached(db, "INSERT INTO history_series VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7)", series.id,
+                    series.key.node.bytes, series.key.stream, series.key.is_mixed(),
+                    !series.dirty.empty(), series.content, encode_record(series));
+}
+
+// The keys are hashes, so unsorted rows would each need another page.
+Result<void> insert_tags(Connection& db, TagRows tags) {
+  std::ranges::sort(tags);
+  DUNLIN_ASSIGN(Statement insert, db.cached("INSERT OR IGNORE INTO history_tags VALUES(?1, ?2)"));
+  for (const auto& [key, series] : tags) DUNLIN_TRY(insert.run(key, series));
+  return {};
+}
+
+void cover(SeriesInfo& series, TimeSpan of_chunk) {
+  std::int64_t span = 0;
+  if (__builtin_sub_overflow(of_chunk.last, of_chunk.first, &span)) span = kAllTimes.last;
+  series.span_max = std::max(series.span_max, span);
+  series.time_max = std::max(series.time_max, of_chunk.last);
+}
+
+// Stores an encoded ChunkRecord, and sets the `id` and the `bytes` of `info`.
+Result<void> insert_chunk(Connection& db, ByteView record, std::int64_t page_bytes,
+                          ChunkInfo& info) {
+  DUNLIN_TRY(run_cached(db, "INSERT INTO history_chunks VALUES(NULL, ?1, zeroblob(?2))", record,
+                        padding_for(record.size(), page_bytes)));
+  info.id = sqlite3_last_insert_rowid(db.raw());
+  info.bytes = record.size();
+  return {};
+}
+
+Result<void> delete_chunk(Connection& db, const ChunkInfo& chunk) {
+  DUNLIN_TRY(run_cached(db,
+                        "DELETE FROM history_index WHERE series = ?1 AND time_max = ?2 AND id = ?3",
+                        chunk.series, chunk.times.last, chunk.id));
+  // Whoever replaces a chunk that is gone already would double its readings.
+  if (sqlite3_changes(db.raw()) != 1)
+    return {Errc::backpressure, "the history has changed meanwhile"};
+  DUNLIN_TRY(run_cached(db, "DELETE FROM history_chunks WHERE id = ?1", chunk.id));
+  if (!chunk.has_patch && !chunk.has_hours) return {};
+  return run_cached(db, "DELETE FROM history_derived WHERE id BETWEEN ?1 AND ?1 + 1", 2 * chunk.id);
 }
 
 template <typename Record>
@@ -121,12 +179,10 @@ Result<std::vector<SeriesInfo>> History::series_of(const NodeId& node) const {
 }
 
 Result<SeriesInfo> History::add_series(const SeriesKey& key) {
-  DUNLIN_TRY(run("INSERT INTO history_series(node, stream, mixed) VALUES(?1, ?2, ?3)",
-                 key.node.bytes, key.stream, key.is_mixed()));
-  SeriesInfo added{sqlite3_last_insert_rowid(db_->raw()), key};
-  DUNLIN_ASSIGN(const std::vector<std::int64_t> keys, keys_of(key));
-  for (const std::int64_t each : keys)
-    DUNLIN_TRY(run("INSERT OR IGNORE INTO history_tags VALUES(?1, ?2)", each, added.id));
+  SeriesInfo added{0, key};
+  TagRows tags;
+  DUNLIN_TRY(insert_series(*db_, added, tags));
+  DUNLIN_TRY(insert_tags(*db_, std::move(tags)));
   return added;
 }
 
@@ -200,31 +256,50 @@ Result<ChunkInfo> History::add(const ChunkRecord& chunk) {
   if (!owner) {
     DUNLIN_ASSIGN(owner, add_series(chunk.key()));
   }
-  std::int64_t span = 0;
-  if (__builtin_sub_overflow(chunk.times.last, chunk.times.first, &span)) span = kAllTimes.last;
-  owner->span_max = std::max(owner->span_max, span);
-  owner->time_max = std::max(owner->time_max, chunk.times.last);
+  cover(*owner, chunk.times);
   owner->dirty.extend(chunk.times);
   DUNLIN_TRY(update(*owner));
-  const Bytes bytes = encode_record(chunk);
   DUNLIN_ASSIGN(const std::int64_t page_bytes, db_->query_integer("PRAGMA page_size"));
-  DUNLIN_TRY(run("INSERT INTO history_chunks VALUES(NULL, ?1, zeroblob(?2))", bytes,
-                 padding_for(bytes.size(), page_bytes)));
-  ChunkInfo info{chunk, sqlite3_last_insert_rowid(db_->raw()), owner->id, bytes.size()};
+  ChunkInfo info{chunk, 0, owner->id};
+  DUNLIN_TRY(insert_chunk(*db_, encode_record(chunk), page_bytes, info));
   if (chunk.rollup) info.state = ChunkInfo::State::rollup;
   DUNLIN_TRY(update(info));
   return info;
 }
 
+Result<void> add_resolved(History& history, const std::deque<ResolvedSeries>& all) {
+  Connection& db = history.db();
+  DUNLIN_ASSIGN(const std::int64_t page_bytes, db.query_integer("PRAGMA page_size"));
+  std::vector<const ResolvedSeries*> sorted;
+  sorted.reserve(all.size());
+  for (const ResolvedSeries& each : all) sorted.push_back(&each);
+  std::ranges::stable_sort(sorted, {}, [](const ResolvedSeries* each) {
+    return each->series.id == 0 ? INT64_MAX : each->series.id;
+  });
+  // The new chunks take the pages of the replaced ones.
+  for (const ResolvedSeries* const each : sorted) {
+    for (const ChunkInfo& chunk : each->replaced) DUNLIN_TRY(delete_chunk(db, chunk));
+  }
+  TagRows tags;
+  std::set<std::pair<LogId, std::uint64_t>> definitions;
+  for (const ResolvedSeries* const each : sorted) {
+    SeriesInfo series = each->series;
+    for (const ResolvedSeries::Chunk& chunk : each->added) cover(series, chunk.info.times);
+    DUNLIN_TRY(series.id == 0 ? insert_series(db, series, tags) : history.update(series));
+    for (const ResolvedSeries::Chunk& chunk : each->added) {
+      ChunkInfo info = chunk.info;
+      info.series = series.id;
+      if (definitions.emplace(info.log, info.definition).second)
+        DUNLIN_TRY(mark_used(db, info.log, {&info.definition, 1}));
+      DUNLIN_TRY(insert_chunk(db, chunk.record, page_bytes, info));
+      DUNLIN_TRY(history.update(std::move(info), {}, chunk.hours));
+    }
+  }
+  return insert_tags(db, std::move(tags));
+}
+
 Result<void> History::remove(const ChunkInfo& chunk) {
-  DUNLIN_TRY(run("DELETE FROM history_index WHERE series = ?1 AND time_max = ?2 AND id = ?3",
-                 chunk.series, chunk.times.last, chunk.id));
-  // Whoever replaces a chunk that is gone already would double its readings.
-  if (sqlite3_changes(db_->raw()) != 1)
-    return {Errc::backpressure, "the history has changed meanwhile"};
-  DUNLIN_TRY(run("DELETE FROM history_chunks WHERE id = ?1", chunk.id));
-  if (chunk.has_patch || chunk.has_hours)
-    DUNLIN_TRY(run("DELETE FROM history_derived WHERE id BETWEEN ?1 AND ?1 + 1", 2 * chunk.id));
+  DUNLIN_TRY(delete_chunk(*db_, chunk));
   return mark_dirty(chunk.series, chunk.times);
 }
 
