@@ -253,7 +253,9 @@ Result<void> Compactor::compact(Job& job, Haste haste) {
     const Coming more = (*coming)[known.id];
     if (haste == Haste::due && !tidy && log.resume == 1 && awaits_backlog(log, more)) continue;
     log.not_before = now_ + kSettle;
-    DUNLIN_TRY(append(job, known, log, tidy || (log.held && more.readings < kHeadReadingsMin)));
+    // Merging now is cheaper than in the tidying that would follow.
+    const bool ends = log.wants_tidying(now_) && more.readings < (log.held ? kHeadReadingsMin : 1);
+    DUNLIN_TRY(append(job, known, log, tidy || ends));
     if (log.resume > 1) continue;
     log.held.reset();
     if (!tidy) continue;

@@ -57,7 +57,7 @@ class Resolution {
 ChunkInfo Resolution::estimate(const Group& group) const {
   const ChunkShape& shape = group.layout->shape;
   ChunkInfo info{{log_.log, shape.stream, shape.boot, group.utc(), {}, group.rows}};
-  info.bytes = group.packed.size() / 2;
+  info.bytes = group.used / 2;
   info.stamp = 0;
   return info;
 }

@@ -16,18 +16,10 @@ class Numbering {
  public:
   // Returns the number of a string. A new one gets the number size().
   std::uint32_t add(std::string_view text) {
-    const auto hash = static_cast<std::uint32_t>(xxh64(as_bytes(text), seed_));
-    const std::size_t mask = slots_.size() - 1;
-    std::size_t place = hash & mask;
-    for (; slots_[place].number != kFree; place = (place + 1) & mask) {
-      if (slots_[place].hash == hash && at(slots_[place].number) == text)
-        return slots_[place].number;
-    }
-    const std::uint32_t number = size();
-    slots_[place] = {hash, number};
-    bytes_ += text;
-    bounds_.push_back(static_cast<std::uint32_t>(bytes_.size()));
-    if (2 * bounds_.size() > slots_.size()) grow();
+    // Most writers repeat their series in one order. Then no hash is needed, and no cache is
+    // missed.
+    const std::uint32_t number = next_ < size() && at(next_) == text ? next_ : look_up(text);
+    next_ = number + 1;
     return number;
   }
   // The view is valid until the next add().
@@ -44,6 +36,22 @@ class Numbering {
   struct Slot {
     std::uint32_t hash = 0, number = kFree;
   };
+
+  std::uint32_t look_up(std::string_view text) {
+    const auto hash = static_cast<std::uint32_t>(xxh64(as_bytes(text), seed_));
+    const std::size_t mask = slots_.size() - 1;
+    std::size_t place = hash & mask;
+    for (; slots_[place].number != kFree; place = (place + 1) & mask) {
+      if (slots_[place].hash == hash && at(slots_[place].number) == text)
+        return slots_[place].number;
+    }
+    const std::uint32_t number = size();
+    slots_[place] = {hash, number};
+    bytes_ += text;
+    bounds_.push_back(static_cast<std::uint32_t>(bytes_.size()));
+    if (2 * bounds_.size() > slots_.size()) grow();
+    return number;
+  }
 
   void grow() {
     std::vector<Slot> wider(2 * slots_.size());
@@ -62,6 +70,7 @@ class Numbering {
   std::vector<Slot> slots_ = std::vector<Slot>(16);
   std::string bytes_;
   std::vector<std::uint32_t> bounds_ = {0};
+  std::uint32_t next_ = 0;
 };
 
 }  // namespace dunlin::gateway::history

@@ -139,7 +139,6 @@ Sorter::Layout& Sorter::layout_for(const ChunkShape& shape) {
     const bool tag = i < declared.size() && declared[i].type == FieldType::tag;
     (tag ? layout.tags : layout.fields).push_back(i);
   }
-  row_.resize(std::max(row_.size(), (columns + 3) * kVarintBytesMax));
   bytes_ += sizeof(Layout) + columns * 2 * sizeof(std::size_t);
   return layout;
 }
@@ -159,17 +158,16 @@ std::uint8_t* Sorter::pack_cells(std::span<const std::size_t> places, const std:
   return out;
 }
 
-// Appends the beginning of `row_`. Doubling the buffers would leave a third of the memory unused.
-void Sorter::append(Group& group, const std::uint8_t* end) {
-  const std::uint8_t* const begin = row_.data();
-  Bytes& to = group.packed;
-  const std::size_t size = to.size() + static_cast<std::size_t>(end - begin);
-  if (size > to.capacity()) {
-    bytes_ -= to.capacity();
-    to.reserve(size + size / 4 + 48);
-    bytes_ += to.capacity();
+// Returns where a group takes some further numbers. Doubling would leave a third of memory unused.
+std::uint8_t* Sorter::room_in(Group& group, std::size_t numbers) {
+  Bytes& packed = group.packed;
+  if (const std::size_t needed = group.used + numbers * kVarintBytesMax; needed > packed.size()) {
+    const std::size_t size = needed + group.used / 4 + 64;
+    bytes_ += size - packed.size();
+    packed.reserve(size);
+    packed.resize(size);
   }
-  to.insert(to.end(), begin, end);
+  return packed.data() + group.used;
 }
 
 // The packed bytes of a group begin with the cells of its tags.
@@ -188,7 +186,8 @@ Sorter::Group& Sorter::add_group(Layout& layout, const std::uint64_t* row, std::
   series_[series].first = &group;
   layout.groups.push_back(&group);
   bytes_ += sizeof(Group) + sizeof(Series) + 32;
-  append(group, pack_cells(layout.tags, row, stride, row_.data()));
+  std::uint8_t* const begin = room_in(group, layout.tags.size());
+  group.used = static_cast<std::size_t>(pack_cells(layout.tags, row, stride, begin) - begin);
   return group;
 }
 
@@ -211,11 +210,12 @@ TimeSpan Sorter::add(const Columns& columns, const Batch& batch) {
     if (std::exchange(series.seq, batch.seq) != batch.seq) series.rank = 0;
     const std::int64_t time = columns.times[i];
     const std::int64_t step = wrapping_sub(time, std::exchange(group.last_time, time));
-    std::uint8_t* out = row_.data();
+    std::uint8_t* out = room_in(group, 3 + layout.fields.size());
     out = put_packed(out, zigzag(wrapping_sub(step, std::exchange(group.last_step, step))));
     out = put_packed(out, zigzag(wrapping_sub(entry, std::exchange(group.last_entry, entry))));
     out = put_packed(out, to_unsigned(batch.rank.value_or(series.rank++)));
-    append(group, pack_cells(layout.fields, row, stride, out));
+    out = pack_cells(layout.fields, row, stride, out);
+    group.used = static_cast<std::size_t>(out - group.packed.data());
     group.times.extend({time, time});
     times.extend({time, time});
     rows_max = std::max(rows_max, ++group.rows);

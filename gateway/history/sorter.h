@@ -35,6 +35,7 @@ class Sorter {
     std::uint32_t series = 0, rows = 0;
     TimeSpan times = {};  // as they were written
     Bytes packed = {};
+    std::size_t used = 0;  // the rest of `packed` is spare
     std::int64_t last_time = 0, last_step = 0, last_entry = 0;
 
     TimeSpan utc() const;  // requires Layout::started
@@ -90,7 +91,7 @@ class Sorter {
   Group& add_group(Layout& layout, const std::uint64_t* row, std::size_t stride);
   std::uint8_t* pack_cells(std::span<const std::size_t> places, const std::uint64_t* row,
                            std::size_t stride, std::uint8_t* out) const;
-  void append(Group& group, const std::uint8_t* end);
+  std::uint8_t* room_in(Group& group, std::size_t numbers);
 
   const series::Catalog::Log& log_;
   std::map<ChunkShape, Layout> layouts_;
@@ -104,7 +105,6 @@ class Sorter {
   std::vector<std::uint64_t> cells_;  // of the present columns, one column after the other
   IntColumn wide_;                    // the values that do not fit into their cells
   std::vector<std::uint32_t> key_, numbers_;
-  Bytes row_;
   // For each text, 1 plus its place in the rows that unpack() is filling; else 0.
   std::vector<std::uint32_t> places_;
 };

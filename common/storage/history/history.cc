@@ -270,19 +270,18 @@ Result<ChunkInfo> History::add(const ChunkRecord& chunk) {
 Result<void> add_resolved(History& history, const std::deque<ResolvedSeries>& all) {
   Connection& db = history.db();
   DUNLIN_ASSIGN(const std::int64_t page_bytes, db.query_integer("PRAGMA page_size"));
-  std::vector<const ResolvedSeries*> sorted;
+  std::vector<std::pair<std::int64_t, const ResolvedSeries*>> sorted;
   sorted.reserve(all.size());
-  for (const ResolvedSeries& each : all) sorted.push_back(&each);
-  std::ranges::stable_sort(sorted, {}, [](const ResolvedSeries* each) {
-    return each->series.id == 0 ? INT64_MAX : each->series.id;
-  });
+  for (const ResolvedSeries& each : all)
+    sorted.emplace_back(each.series.id == 0 ? INT64_MAX : each.series.id, &each);
+  std::ranges::stable_sort(sorted, {}, [](const auto& each) { return each.first; });
   // The new chunks take the pages of the replaced ones.
-  for (const ResolvedSeries* const each : sorted) {
+  for (const auto& [id, each] : sorted) {
     for (const ChunkInfo& chunk : each->replaced) DUNLIN_TRY(delete_chunk(db, chunk));
   }
   TagRows tags;
   std::set<std::pair<LogId, std::uint64_t>> definitions;
-  for (const ResolvedSeries* const each : sorted) {
+  for (const auto& [id, each] : sorted) {
     SeriesInfo series = each->series;
     for (const ResolvedSeries::Chunk& chunk : each->added) cover(series, chunk.info.times);
     DUNLIN_TRY(series.id == 0 ? insert_series(db, series, tags) : history.update(series));

@@ -108,8 +108,10 @@ TEST_F(NewChunksTest, ABacklogWaitsForAtMostHalfAMinute) {
 TEST_F(NewChunksTest, TheEighthShortChunkTakesInTheOthers) {
   for (int round = 0; round < 8; ++round) {
     write(kNow + round * kSecond * 110, 110, 10);
-    pass(6);
+    pass(5);
   }
+  write(kNow + 1000 * kSecond, 1, 1);
+  pass(1);
   EXPECT_EQ(number("SELECT count(*) FROM history_chunks"), 10);
   EXPECT_EQ(chunks_ever(), 80);
   EXPECT_EQ(dirty_, 0);
@@ -195,7 +197,12 @@ TEST_P(NewChunksSeeds, EqualWhatTheResolverMakes) {
     const std::vector<Bytes> born = derived();
     ASSERT_TRUE(
         test::open_compactor(*store_, {.merges = false})->with_job(kNow, resolve_anew).ok());
-    EXPECT_TRUE(derived() == born) << "round " << round;
+    const std::vector<Bytes> anew = derived();
+    ASSERT_EQ(anew.size(), born.size());
+    for (std::size_t i = 0; i < born.size(); ++i)
+      EXPECT_EQ(testing::PrintToString(std::string(as_text(anew[i]))),
+                testing::PrintToString(std::string(as_text(born[i]))))
+          << round << " " << dirty_;
   }
   EXPECT_GE(clean_rounds, 2);
 }
