@@ -7,9 +7,14 @@ namespace dunlin::gateway::history {
 Bytes describe(const series::SegmentRows& rows, ChunkInfo& info) {
   constexpr std::uint64_t kReadingsPerHour = 16;
   info.fields = 0;
-  for (std::size_t i = 0; const series::FieldColumn& field : rows.chunk().fields) {
+  const series::SegmentRows::Columns& columns = rows.chunk();
+  for (std::size_t i = 0; i < columns.fields.size(); ++i) {
+    // The resolver decodes the tags only at times, and that must not change the result.
+    if (i < columns.shape->fields.size() && columns.shape->fields[i].type == FieldType::tag)
+      continue;
+    const series::FieldColumn& field = columns.fields[i];
     const bool has = field.decoded() && field.cells().only != CellTag::missing;
-    info.fields |= std::uint64_t{has} << i++ % 64;
+    info.fields |= std::uint64_t{has} << i % 64;
   }
   const auto hours =
       static_cast<std::uint64_t>((info.times.last - info.times.first) / series::kHourMicros);

@@ -197,12 +197,7 @@ TEST_P(NewChunksSeeds, EqualWhatTheResolverMakes) {
     const std::vector<Bytes> born = derived();
     ASSERT_TRUE(
         test::open_compactor(*store_, {.merges = false})->with_job(kNow, resolve_anew).ok());
-    const std::vector<Bytes> anew = derived();
-    ASSERT_EQ(anew.size(), born.size());
-    for (std::size_t i = 0; i < born.size(); ++i)
-      EXPECT_EQ(testing::PrintToString(std::string(as_text(anew[i]))),
-                testing::PrintToString(std::string(as_text(born[i]))))
-          << round << " " << dirty_;
+    EXPECT_TRUE(derived() == born) << "round " << round;
   }
   EXPECT_GE(clean_rounds, 2);
 }
