@@ -8,7 +8,7 @@ dunlin_library(api
     status/quota_watch.cc status/readings.cc status/replaced_nodes.cc status/silence_watch.cc
     tables/change_streams.cc tables/key_value_endpoints.cc
     write/created_databases.cc write/import_receipts.cc write/influx_buckets.cc write/posted_body.cc
-    write/posted_columns.cc write/write_endpoints.cc
+    write/posted_columns.cc write/quick_appender.cc write/write_endpoints.cc
   DEPS dunlin::arrow dunlin::feature dunlin::http dunlin::ingest dunlin::replication
   PRIVATE_DEPS dunlin::formats dunlin::fleet dunlin::security dunlin::query dunlin::shared_tables
     dunlin::gunzip dunlin::retention dunlin_mbedcrypto nlohmann_json::nlohmann_json dunlin::export

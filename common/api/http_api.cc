@@ -187,7 +187,10 @@ class Serving final : public HttpApi {
     return {.threads = http::ServerOptions().threads + queries_.agreed_writes_max(),
             .no_route_advice = no_route_advice_,
             .is_upload = WriteEndpoints::is_upload,
-            .identify = std::bind_front(&Guard::identify, &guard_),
+            .identify =
+                [this](http::Request& request) {
+                  request.quick = guard_.identify(request) && writes_.is_quick(request);
+                },
             .is_health_check = is_health_check};
   }
 

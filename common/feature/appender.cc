@@ -1,6 +1,7 @@
 #include "common/feature/appender.h"
 
 #include <algorithm>
+#include <future>
 #include <mutex>
 
 #include "common/core/codec/checksum.h"
@@ -81,10 +82,14 @@ class OwnLog final : public Appender {
   Result<std::size_t> append(PostedReadings posted) override {
     if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
       return {Errc::invalid_argument, "a row has too few or too many values"};
-    if (options_.role == Role::gateway) DUNLIN_TRY(await_room());
+    if (posted.waits && options_.role == Role::gateway) DUNLIN_TRY(await_room());
     // An append waits for the disk. So only one thread of a server may get stuck here.
-    const auto deadline = std::chrono::system_clock::now() + std::chrono::seconds(3);
-    const std::unique_lock turn(append_mutex_, deadline);
+    std::unique_lock turn(append_mutex_, std::defer_lock);
+    if (posted.waits) {
+      (void)turn.try_lock_until(std::chrono::system_clock::now() + std::chrono::seconds(3));
+    } else if (needs_no_file(posted)) {
+      (void)turn.try_lock();
+    }
     if (!turn.owns_lock())
       return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
     const Writer writer{node_.disk().options().node, posted.token};
@@ -92,10 +97,14 @@ class OwnLog final : public Appender {
     if (has_quota && !node_.disk().options().quotas->admits(writer))
       return {Errc::storage_full,
               "this token has used up its quota; the gateway sets it with quota.bytes_per_day"};
+    // The steps below must not happen twice, so an append that may have to be repeated comes first.
+    std::optional<Result<std::size_t>> tried;
+    if (!posted.waits) tried = try_store(posted);
+    if (tried && !tried->ok() && tried->error().code == Errc::backpressure) return *tried;
     const std::uint64_t bytes = has_quota ? size_.of(posted.schema, posted.rows) : 0;
     if (on_readings_)
       on_readings_(posted.schema, posted.rows, posted.provisional, posted.import != 0);
-    const Result<std::size_t> stored = store(std::move(posted));
+    const Result<std::size_t> stored = tried ? *tried : store(std::move(posted));
     if (has_quota && stored.ok() && *stored > 0)
       node_.disk().options().quotas->charge(writer, bytes);
     if (!stored.ok() && stored.error().reason == kDefinitionsShare) {
@@ -109,14 +118,18 @@ class OwnLog final : public Appender {
   }
 
   Result<void> flush() override {
-    constexpr int kTries = 10;
-    for (int tries = 1;; ++tries) {
-      const Result<void> flushed = database_.flush(std::chrono::seconds(2));
-      if (flushed.ok() || flushed.error().code != Errc::timeout) return flushed;
-      if (!writable()) return node::Node::waits_in_memory();
-      if (tries == kTries || stop_.stop_requested())
-        return {Errc::timeout, "the readings are not on the disk yet, but may get there"};
-    }
+    const auto flushed = std::make_shared<std::promise<Result<void>>>();
+    std::future<Result<void>> result = flushed->get_future();
+    node_.when_durable(stop_, [flushed](const Result<void>& done) { flushed->set_value(done); });
+    return result.get();
+  }
+
+  void after_flush(OnFlushed done, bool uses_disk) override {
+    if (!uses_disk) return node_.when_durable(stop_, std::move(done));
+    node_.when_durable(stop_,
+                       [&disk = node_.disk(), done = std::move(done)](const Result<void>& flushed) {
+                         flushed.ok() ? disk.post([done] { done({}); }) : done(flushed);
+                       });
   }
 
   std::uint64_t journal_id() const override { return node_.journal_id(); }
@@ -142,6 +155,17 @@ class OwnLog final : public Appender {
     };
     if (fits(unacked, room) && (track.bytes_max == 0 || fits(in_track, track.bytes_max))) return {};
     return {Errc::storage_full, "half of the agent's log holds readings that no gateway has yet"};
+  }
+
+  bool needs_no_file(const PostedReadings& posted) const {
+    return posted.flushes && posted.import == 0 && !posted.skip_known &&
+           (options_.role != Role::gateway || node_.disk().has_ample_room());
+  }
+
+  Result<std::size_t> try_store(const PostedReadings& posted) {
+    DUNLIN_TRY(node_.try_append(posted.schema, posted.rows,
+                                {.provisional = posted.provisional, .token = posted.token}));
+    return posted.rows.size();
   }
 
   Result<std::size_t> store(PostedReadings posted) {

@@ -22,6 +22,9 @@ struct PostedReadings {
   std::uint64_t* uncertain = nullptr;  // for `skip_known`; see new_rows()
   std::string token = {};  // the name of the client's access token, whose quota they take
   bool flushes = false;    // as in node::AppendOptions
+  // If false, an append that would wait for a thread or a file returns `backpressure` instead, and
+  // has done nothing.
+  bool waits = true;
 };
 
 // Stores the readings that clients post in the node's own log. Tests and fuzzers implement it
@@ -49,6 +52,11 @@ class Appender {
   virtual Result<void> flush() = 0;
   // Returns a number that changes if the node has lost readings that were not flushed.
   virtual std::uint64_t journal_id() const { return 0; }
+  // Like flush(), but passes the result to `done`, maybe later and on another thread. `done` may
+  // run after this object has ended, and must not block. With `uses_disk` it may write a file after
+  // a success, because it then runs on the disk's thread.
+  using OnFlushed = std::function<void(const Result<void>&)>;
+  virtual void after_flush(OnFlushed done, bool /*uses_disk*/) { done(flush()); }
 };
 
 // `on_readings` may be empty. It sees the readings before they are stored. All references

@@ -123,6 +123,11 @@ Result<std::size_t> Connection::write(std::string_view bytes) {
   return static_cast<std::size_t>(count);
 }
 
+std::size_t Connection::write_aside(std::string_view bytes) const {
+  const ssize_t count = ::send(fd(), bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  return count < 0 ? 0 : static_cast<std::size_t>(count);
+}
+
 Connection::Peer Connection::peer() {
   pollfd state{fd(), POLLRDHUP, 0};
   (void)::poll(&state, 1, 0);

@@ -38,6 +38,8 @@ class Connection {
   // Returns the number of bytes written; 0 means try again later. Returns `closed` when the client
   // is gone.
   Result<std::size_t> write(std::string_view bytes);
+  // Like write() without TLS, but on any thread. Returns 0 after an error, too.
+  std::size_t write_aside(std::string_view bytes) const;
   // Returns whether the client still sends, has shut down only its output, or is gone. TCP shows a
   // closed connection as `half_closed` until we have written to it. Makes events() wait for the
   // next of these states.

@@ -84,6 +84,25 @@ void Deferred::fail(Response error, const std::string& rest) {
   announce();
 }
 
+void Deferred::answer(Response whole) {
+  const std::lock_guard lock(mutex_);
+  const bool sent = send_ && send_(whole);
+  output_ = {.head = std::move(whole), .body = {}, .end = Output::End::whole_response};
+  has_output_ = true;
+  if (!sent) announce();
+}
+
+bool Deferred::lend(Send send) {
+  const std::lock_guard lock(mutex_);
+  if (!has_output_) send_ = std::move(send);
+  return !has_output_;
+}
+
+void Deferred::take_back() {
+  const std::lock_guard lock(mutex_);
+  send_ = {};
+}
+
 void Deferred::attach(std::function<void()> wake) {
   const std::lock_guard lock(mutex_);
   wake_ = std::move(wake);
@@ -105,6 +124,7 @@ void Deferred::detach() {
   cancelled_.request_stop();
   const std::lock_guard lock(mutex_);
   wake_ = {};
+  send_ = {};
   taken_.notify_one();
 }
 

@@ -42,6 +42,8 @@ class Deferred {
   // `rest`, ends with the error's body on a line of its own, and the server breaks the connection
   // in a way that HTTP clients report as an error.
   void fail(Response error, const std::string& rest = {});
+  // Sends a whole response, in place of all the functions above. Never blocks.
+  void answer(Response whole);
   // Returns a token that signals when the client has left, or the server has dropped it.
   std::stop_token cancelled() const { return cancelled_.get_token(); }
 
@@ -54,9 +56,14 @@ class Deferred {
   };
   // Sets a function that must not block. The producer calls it after it has added output.
   void attach(std::function<void()> wake);
+  // Makes answer() call `send`, which must not block, and which returns whether the server may go
+  // on sleeping. Returns false, and does nothing, if there is output already.
+  using Send = std::function<bool(const Response&)>;
+  bool lend(Send send);
+  void take_back();  // `send` does not run after this call
   bool has_output() const;
   Output take();
-  // Cancels the producer. The function of attach() does not run after this call.
+  // Cancels the producer. The functions of attach() and lend() do not run after this call.
   void detach();
 
  private:
@@ -74,6 +81,7 @@ class Deferred {
   std::condition_variable_any taken_;
   std::stop_source cancelled_;
   std::function<void()> wake_;
+  Send send_;
   Output output_;
   bool has_output_ = false;
   bool streams_ = false;  // the producer has called write()

@@ -47,7 +47,10 @@ void append_chunk(std::string& out, const std::string& part) {
 std::string format(const Response& response, Framing framing, bool with_body, bool last,
                    milliseconds idle_timeout) {
   const bool empty = response.status == 204;
-  std::string out = std::string(kVersion) + std::to_string(response.status) + " ";
+  constexpr std::size_t kUsualHeadBytes = 256;
+  std::string out;
+  out.reserve(kUsualHeadBytes + (with_body ? response.body.size() : 0));
+  out.append(kVersion).append(std::to_string(response.status)).append(" ");
   out += reason_phrase(response.status);
   const auto add = [&out](std::string_view name, std::string_view value) {
     out.append("\r\n").append(name).append(": ").append(value);
@@ -158,6 +161,7 @@ Exchange::Next Exchange::end_revoked() {
 }
 
 Exchange::Next Exchange::advance() {
+  if (lent_) take_socket_back();
   if (revoked()) return end_revoked();
   while (true) {
     if (steady_now() >= deadline_) return on_timeout();
@@ -361,6 +365,7 @@ void Exchange::pass_piece() {
   std::string& piece = reader_.request().body;
   std::optional<Response> response =
       catching(reader_.request(), [&] { return upload_(piece, whole_); });
+  if (!response && whole_ && std::exchange(reader_.request().quick, false)) return;
   piece.clear();
   if (response) answer(*std::move(response), !whole_ || !reader_.keeps_alive());
 }
@@ -371,6 +376,7 @@ void Exchange::answer(Response response, bool last) {
   if (response.deferred) {
     deferred_ = std::move(response.deferred);
     deferred_->attach(wake_);
+    may_lend_ = uploaded_;
     return enter(Phase::deferred, kDeferredTimeout);
   }
   const Framing framing = response.more ? Framing::close : Framing::length;
@@ -389,6 +395,34 @@ void Exchange::drop_deferred() {
   if (deferred_) std::exchange(deferred_, nullptr)->detach();
 }
 
+// Lets the producer send the short answer to an upload, so that the polling thread sleeps until the
+// next request. That thread wakes in time to end an idle connection, because its deadline is
+// earlier.
+bool Exchange::lend_socket() {
+  if (!std::exchange(may_lend_, false) || last_ || connection_.has_tls() || !input_.empty() ||
+      options_.idle_timeout < kDeferredTimeout)
+    return false;
+  return lent_ = deferred_->lend([this](const Response& response) {
+    const std::string text = format(response, Framing::length, true, false, options_.idle_timeout);
+    sent_aside_ = SentAside{steady_now(), text.substr(connection_.write_aside(text))};
+    return sent_aside_->rest.empty();
+  });
+}
+
+void Exchange::take_socket_back() {
+  lent_ = false;
+  deferred_->take_back();
+  std::optional<SentAside> sent = std::exchange(sent_aside_, std::nullopt);
+  if (!sent) return;
+  drop_deferred();
+  uploaded_ = false;
+  if (!sent->rest.empty()) return send(std::move(sent->rest));
+  answered_ = true;
+  await_request();
+  since_ = sent->at;
+  deadline_ = since_ + options_.idle_timeout;
+}
+
 // Some clients shut down their output after the request, and still wait for the answer. To tell
 // them from clients that have left, we send the first bytes of the answer, which are always the
 // same. A client that has left replies with a reset.
@@ -403,6 +437,7 @@ bool Exchange::client_left() {
 
 std::optional<Exchange::Next> Exchange::await_deferred() {
   using End = Deferred::Output::End;
+  if (lend_socket()) return Next::client;
   // The answer to an upload is short, and sending it shows whether the client has left.
   if (!(uploaded_ && has_output()) && client_left()) return Next::over;
   Deferred::Output taken = deferred_->take();

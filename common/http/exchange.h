@@ -1,5 +1,7 @@
 #pragma once
 
+#include <poll.h>
+
 #include <chrono>
 #include <string>
 
@@ -57,7 +59,7 @@ class Exchange {
   bool awaits_commit() const { return uploaded_ && phase_ == Phase::deferred && !has_output(); }
 
   int fd() const { return connection_.fd(); }
-  short events() const { return connection_.events(); }
+  short events() const { return lent_ ? short{POLLIN} : connection_.events(); }
   Instant deadline() const { return deadline_; }
   Instant since() const { return since_; }  // start of the current phase
   // Returns the client of the latest request, or else the address. handle() does not change it.
@@ -83,6 +85,8 @@ class Exchange {
   void answer(Response response, bool last);
   void send(std::string output);
   void drop_deferred();
+  bool lend_socket();
+  void take_socket_back();
   void continue_stream();
   void say_farewell();
   Next on_timeout();
@@ -132,6 +136,13 @@ class Exchange {
   bool probed_ = false;                 // client_left() has sent the beginning of the status line
   bool resets_ = false;                 // closing the socket resets the connection
   bool uploaded_ = false;
+  bool may_lend_ = false, lent_ = false;  // the socket, to the producer of a deferred response
+  // The producer sets this while it has the socket.
+  struct SentAside {
+    Instant at;
+    std::string rest;  // what the socket did not take
+  };
+  std::optional<SentAside> sent_aside_;
   bool broken_ = false;  // the body is incomplete
 };
 

@@ -47,6 +47,8 @@ struct Request {
   bool operates = false;    // the client is an operator or an administrator
   std::shared_ptr<RequestBudget> budget = {};
   bool authenticated = false;  // the client has shown a valid session or token
+  // Set for an upload whose guard and handler never wait. They run on the thread that polls.
+  bool quick = false;
 
   // Returns the first value of a query parameter.
   std::optional<std::string> parameter(const std::string& name) const;
@@ -82,7 +84,8 @@ struct Response {
   std::shared_ptr<Deferred> deferred{};
   // Set by the handler of an upload (ServerOptions::is_upload) to receive the body in pieces; the
   // other members then do not count. Returns the response, or nothing to get the next piece. Must
-  // return a response for the `last` piece. Runs on a handler thread.
+  // return a response for the `last` piece. Runs on a handler thread, unless the request is
+  // `quick`. It may then return nothing once, to get the last piece again on a handler thread.
   std::function<std::optional<Response>(std::string_view piece, bool last)> upload{};
 };
 

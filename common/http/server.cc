@@ -94,7 +94,7 @@ int bound_port(int socket) {
 
 }  // namespace
 
-// One thread polls all sockets and does their I/O. A thread pool runs the handlers.
+// One thread polls all sockets and does their I/O. A thread pool runs the handlers that may wait.
 struct Server::Impl {
   struct Client {
     Client(FileDescriptor fd, std::string address, const ServerOptions& options, int wake_fd)
@@ -155,6 +155,13 @@ struct Server::Impl {
       if (!client.has_stream) exchange.refuse("the event streams");
     }
     client.next = exchange.advance();
+    // One step is for the head and one for the body. Further requests in the pipeline must not
+    // keep this thread from the other clients.
+    for (int steps = 0;
+         steps < 2 && client.next == Exchange::Next::handler && exchange.request().quick; ++steps) {
+      exchange.handle(router);
+      client.next = exchange.advance();
+    }
     if (client.next != Exchange::Next::handler) return;
     const auto handle = [this, &client] {
       client.exchange.handle(router);
@@ -183,7 +190,7 @@ struct Server::Impl {
   void serve() {
     block_sigpipe();
     while (!stopping) {
-      wait();
+      const bool has_new_clients = wait();
       std::vector<Client*> ready;
       {
         const std::lock_guard lock(mutex);
@@ -199,14 +206,16 @@ struct Server::Impl {
           advance(each);
       }
       std::erase_if(clients, [](const Client& each) { return each.next == Exchange::Next::over; });
+      if (has_new_clients) accept();
       limit_memory();
     }
   }
 
   // Waits for new clients, for input and for handlers, and advances all clients that can continue.
-  void wait() {
-    std::vector<pollfd> events{{wake.get(), POLLIN, 0}};
-    std::vector<Client*> waited;
+  // Returns whether new clients wait.
+  bool wait() {
+    events.assign(1, {wake.get(), POLLIN, 0});
+    waited.clear();
     Instant until = Instant::max();
     for (Client& each : clients) {
       if (each.next != Exchange::Next::client) continue;
@@ -224,14 +233,14 @@ struct Server::Impl {
       const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - steady_now());
       timeout = static_cast<int>(std::clamp<std::int64_t>(left.count(), 0, 3'600'000));
     }
-    if (::poll(events.data(), events.size(), timeout) < 0) return;  // interrupted by a signal
+    if (::poll(events.data(), events.size(), timeout) < 0) return false;  // interrupted by a signal
     eventfd_t woken = 0;
     if (events[0].revents != 0) (void)::eventfd_read(wake.get(), &woken);
     const auto now = steady_now();
     for (std::size_t n = 0; n < waited.size(); ++n) {
       if (events[n + 1].revents != 0 || waited[n]->exchange.deadline() <= now) advance(*waited[n]);
     }
-    if (events.size() > waited.size() + 1 && events.back().revents != 0) accept();
+    return events.size() > waited.size() + 1 && events.back().revents != 0;
   }
 
   void accept() {
@@ -322,6 +331,8 @@ struct Server::Impl {
   // Only the thread that polls the sockets uses this list. It leaves a client alone while another
   // thread runs that client's handler.
   std::list<Client> clients;
+  std::vector<pollfd> events;   // of wait(), which reuses their memory
+  std::vector<Client*> waited;  // the clients among them
   Instant accept_again{};
   RateLimit failures;
   std::mutex mutex;

@@ -66,10 +66,11 @@ struct ServerOptions {
   Networks trusted_proxies = {};
 };
 
-// A small HTTP/1.1 server for metrics, status and JSON. One thread does all socket I/O; a request
-// gets a handler thread only when it is complete, so slow clients hold no thread. Handler threads
-// are shared fairly among clients, and no named client gets all of them. Each phase of a
-// connection has a deadline, and handlers run within the budget of their request.
+// A small HTTP/1.1 server for metrics, status and JSON. One thread polls all sockets; a request
+// gets a handler thread only when it is complete, so slow clients hold no thread. A health check
+// and a Request::quick get none. Handler threads are shared fairly among clients, and no named
+// client gets all of them. Each phase of a connection has a deadline, and handlers run within the
+// budget of their request.
 //
 // Serves 128 connections. Beyond that, the client with the most connections loses its oldest one.
 // Also keeps 256 idle connections, and beyond that closes the one that has been idle longest.

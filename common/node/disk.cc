@@ -152,6 +152,26 @@ void Disk::hold(bool held) {
   if (!held) wake_.notify_one();
 }
 
+void Disk::flush_after(Duration delay) {
+  {
+    const std::lock_guard lock(mutex_);
+    flush_at_ = steady_clock::now() + delay;
+  }
+  wake_.notify_one();
+}
+
+void Disk::post(std::function<void()> task) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (stopping_) return;
+    tasks_.emplace_back([task = std::move(task)] {
+      task();
+      return Result<void>();
+    });
+  }
+  wake_.notify_one();
+}
+
 Result<void> Disk::use_store(const Task& task, bool grows) {
   const auto run = [&]() -> Result<void> {
     if (!store_) return {Errc::io, "the database is not open"};
@@ -211,23 +231,38 @@ DiskState Disk::state() const {
   return state;
 }
 
+// Waits for requests, tasks or the next chore. Returns true if the wait ends with a due Flush.
+bool Disk::await_work(std::unique_lock<std::mutex>& lock) {
+  auto until =
+      steady_clock::now() + (written_since_check_ > 0 || tight_ ? kCheckEvery : kCheckIdle);
+  if (store_ && store_->merges_due() > 0) until = std::min(until, merge_at_);
+  while (true) {
+    const auto now = steady_clock::now();
+    if (flush_at_ && *flush_at_ <= now) {
+      flush_at_.reset();
+      return true;
+    }
+    if (stopping_ || (!requests_.empty() && !held_) || !tasks_.empty() || now >= until)
+      return false;
+    wake_.wait_until(lock, std::min(until, flush_at_.value_or(until)));
+  }
+}
+
 void Disk::run() {
   checked_at_ = steady_clock::now();
   check_space(true);
   while (true) {
-    std::deque<DiskQueue::Request> round;
-    {
-      std::unique_lock lock(mutex_);
-      auto until =
-          steady_clock::now() + (written_since_check_ > 0 || tight_ ? kCheckEvery : kCheckIdle);
-      if (store_ && store_->merges_due() > 0) until = std::min(until, merge_at_);
-      wake_.wait_until(lock, until, [this] {
-        return stopping_ || (!requests_.empty() && !held_) || !tasks_.empty();
-      });
-      if (requests_.empty() && tasks_.empty() && stopping_) break;
-      round = requests_.next_round();
+    std::unique_lock lock(mutex_);
+    const bool flushes = await_work(lock);
+    if (flushes) {
+      lock.unlock();
+      reply_(replication::Flush{});
+      lock.lock();
     }
-    const bool idle = round.empty();
+    if (requests_.empty() && tasks_.empty() && stopping_) break;
+    std::deque<DiskQueue::Request> round = requests_.next_round();
+    const bool idle = round.empty() && !flushes && !flush_at_;
+    lock.unlock();
     handle(std::move(round));
     run_task();
     check_space(false);
@@ -279,8 +314,10 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
   if (!store_) reopen_after({Errc::io, "the database is not open"});
   if (!store_) return {Errc::io, "the database cannot be opened"};
   check_place();
-  Changes changes = batch.front();
-  for (std::size_t i = 1; i < batch.size(); ++i) changes.append(batch[i]);
+  Changes joined;
+  if (batch.size() > 1) joined = batch.front();
+  for (std::size_t i = 1; i < batch.size(); ++i) joined.append(batch[i]);
+  const Changes& changes = batch.size() > 1 ? joined : static_cast<const Changes&>(batch.front());
   if (options_.free_min > 0 && (!changes.segments.empty() || !changes.refused.empty())) {
     DUNLIN_ASSIGN(const bool room, has_room());
     if (!room) {
@@ -328,14 +365,24 @@ Result<void> Disk::admit(const Write& item) {
   return check_stall();
 }
 
+bool Disk::is_ample(std::uint64_t free) const {
+  constexpr std::uint64_t kMarginBytes = 256 << 20;  // more than the WAL may still take
+  const std::uint64_t bound = options_.retain_bytes;
+  return free >= options_.free_min + kMarginBytes &&
+         (bound == 0 || state().database_bytes <= bound);
+}
+
+// If the disk has filled up since, a small request still fits into the reserve for own entries.
+bool Disk::has_ample_room() const {
+  const DiskState last = state();
+  return last.writable && is_ample(last.disk_free);
+}
+
 // An append cannot be taken back, and the last measurement may be ten seconds old.
 Result<void> Disk::admit_client() {
-  constexpr std::uint64_t kMarginBytes = 256 << 20;  // more than the WAL may still take
   std::error_code unknown;
   const std::uint64_t free = std::filesystem::space(file_.path, unknown).available;
-  const bool within_bound =
-      options_.retain_bytes == 0 || state().database_bytes <= options_.retain_bytes;
-  if (!unknown && free >= options_.free_min + kMarginBytes && within_bound) return {};
+  if (!unknown && is_ample(free)) return {};
   return use_store([this](storage::LogStore&) { return check_stall(); }, /*grows=*/true);
 }
 

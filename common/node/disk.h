@@ -64,15 +64,22 @@ class Disk {
   void stop();                               // finishes submitted requests first
   // Lets requests wait while `held` is true, so that the writes among them share a commit.
   void hold(bool held);
+  // Passes a Flush to the Reply after `delay`, or else once the running round has ended. What the
+  // Reply submits then joins the next round. A later call replaces the time of an earlier one.
+  void flush_after(Duration delay);
 
   // Runs `task` on the disk thread between two rounds of requests, and waits for it. Returns
   // `closed` after stop(). A task that `grows` the file gets `storage_full` when a write would.
   using Task = std::function<Result<void>(storage::LogStore&)>;
   Result<void> use_store(const Task& task, bool grows);
+  // Runs `task` like use_store(), but does not wait. Drops it after stop().
+  void post(std::function<void()> task);
 
   // Asks whether a client of a gateway may append now. Returns the errors of use_store(), and
   // `backpressure` with the reason kWriteStall.
   Result<void> admit_client();
+  // Returns whether the last measurement leaves ample room for a small request. Never blocks.
+  bool has_ample_room() const;
 
   // Asks the replica to release segments that history has taken in, and does not wait for that.
   Result<void> truncate(std::vector<OldSegment> segments);
@@ -85,6 +92,8 @@ class Disk {
 
  private:
   void run();
+  bool await_work(std::unique_lock<std::mutex>& lock);
+  bool is_ample(std::uint64_t free) const;
   void handle(std::deque<DiskQueue::Request> round);
   void write(std::vector<replication::Write> batch);
   Result<std::vector<WriteOutcome>> commit(const std::vector<replication::Write>& batch);
@@ -131,6 +140,7 @@ class Disk {
   DiskQueue requests_;
   std::deque<std::packaged_task<Result<void>()>> tasks_;
   bool stopping_ = false, held_ = false;
+  std::optional<std::chrono::steady_clock::time_point> flush_at_;
   DiskState state_;
   std::map<LogId, IntervalSet> confirmed_;
   std::thread thread_;

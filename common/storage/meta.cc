@@ -18,10 +18,10 @@ Result<std::uint64_t> read_meta_number(Connection& db, std::string_view key) {
 }
 
 Result<void> write_meta(Connection& db, std::string_view key, std::string_view value) {
-  return db.run(
-      "INSERT INTO meta(key, value) VALUES(?1, ?2)"
-      " ON CONFLICT(key) DO UPDATE SET value = excluded.value",
-      key, value);
+  DUNLIN_ASSIGN(Statement upsert,
+                db.cached("INSERT INTO meta(key, value) VALUES(?1, ?2)"
+                          " ON CONFLICT(key) DO UPDATE SET value = excluded.value"));
+  return upsert.run(key, value);
 }
 
 Result<void> note_redefined(Connection& db) {

@@ -9,6 +9,7 @@
 #include <map>
 #include <mutex>
 
+#include "common/base/check.h"
 #include "common/base/request_budget.h"
 #include "common/core/codec/checksum.h"
 #include "common/storage/wal_locks.h"
@@ -59,6 +60,104 @@ auto call_inner(sqlite3_file* file, Arguments... arguments) {
   return (inner->pMethods->*method)(inner, arguments...);
 }
 
+// Holds back what the running commit_with_room() writes to its WAL. SQLite writes the header and
+// the page of each frame separately, and nobody reads them before the commit is published.
+class HeldFrames {
+ public:
+  HeldFrames(const sqlite3_file* database, std::int64_t page_bytes)
+      : database_(database), page_bytes_(page_bytes) {
+    running = this;
+  }
+  ~HeldFrames() { running = nullptr; }
+  HeldFrames(const HeldFrames&) = delete;
+  HeldFrames& operator=(const HeldFrames&) = delete;
+
+  // Returns null unless `file` is the WAL of a commit that has not been synced yet.
+  static HeldFrames* of(sqlite3_file* file) {
+    const sqlite3_file* const database = static_cast<CheckedFile*>(file)->database;
+    return running != nullptr && database != file && database == running->database_ ? running
+                                                                                    : nullptr;
+  }
+  bool lacks_room() const { return lacks_room_; }
+
+  int add(CheckedFile& wal, ByteView bytes, sqlite3_int64 offset) {
+    constexpr std::size_t kUsualBytes = 16 << 10, kBytesMax = 64 << 10;  // SQLite takes < 128 KiB
+    wal_ = &wal;
+    if (!has_end_ && !reserve_pages(wal, bytes, offset)) return SQLITE_FULL;
+    if (offset != offset_ + std::ssize(bytes_) || bytes_.size() + bytes.size() > kBytesMax) {
+      if (const int code = write(&wal); code != SQLITE_OK) return code;
+      offset_ = offset;
+    }
+    bytes_.reserve(kUsualBytes);
+    bytes_.insert(bytes_.end(), bytes.begin(), bytes.end());
+    return SQLITE_OK;
+  }
+
+  int write(sqlite3_file* wal) {
+    if (bytes_.empty()) return SQLITE_OK;
+    const int size = static_cast<int>(bytes_.size());
+    const int code = call_inner<&sqlite3_io_methods::xWrite>(wal, bytes_.data(), size, offset_);
+    bytes_.clear();
+    offset_ += size;
+    return code;
+  }
+
+  // A WAL that starts over also syncs its header, before the first frame.
+  int before_sync(sqlite3_file* wal) {
+    if (has_end_) running = nullptr;
+    return write(wal);
+  }
+
+  // Only a connection without synchronous=FULL publishes a commit that it has not synced.
+  static void before_publishing(const sqlite3_file* database) {
+    if (running == nullptr || database != running->database_ || !running->has_end_) return;
+    const int code = running->before_sync(running->wal_);
+    DUNLIN_CHECK(code == SQLITE_OK);
+  }
+
+ private:
+  // The header of a commit's last frame has the new size of the database (SQLite file format, 4.1).
+  bool reserve_pages(CheckedFile& wal, ByteView bytes, sqlite3_int64 offset) {
+    if (bytes.size() != kFrameHead || offset < kWalHeader) return true;
+    sqlite3_int64 size = 0;
+    for (const std::uint8_t byte : bytes.subspan(4, 4)) size = size << 8 | byte;
+    if (size == 0) return true;
+    has_end_ = true;
+    size *= page_bytes_;
+    const int code =
+        call_inner<&sqlite3_io_methods::xFileControl>(wal.database, SQLITE_FCNTL_SIZE_HINT, &size);
+    lacks_room_ = code != SQLITE_OK && code != SQLITE_NOTFOUND;
+    return !lacks_room_;
+  }
+
+  static inline thread_local HeldFrames* running = nullptr;
+  const sqlite3_file* const database_;
+  const std::int64_t page_bytes_;
+  sqlite3_file* wal_ = nullptr;
+  Bytes bytes_;
+  sqlite3_int64 offset_ = 0;
+  bool has_end_ = false, lacks_room_ = false;
+};
+
+// Writes the frames that are held back for `file`, and then calls a method that could notice them.
+template <auto method, typename... Arguments>
+int call_settled(sqlite3_file* file, Arguments... arguments) {
+  HeldFrames* const held = HeldFrames::of(file);
+  const int code = held == nullptr ? SQLITE_OK : held->write(file);
+  return code == SQLITE_OK ? call_inner<method>(file, arguments...) : code;
+}
+
+int sync_checked(sqlite3_file* file, int flags) {
+  HeldFrames* const held = HeldFrames::of(file);
+  const int code = held == nullptr ? SQLITE_OK : held->before_sync(file);
+  return code == SQLITE_OK ? call_inner<&sqlite3_io_methods::xSync>(file, flags) : code;
+}
+
+void index_barrier(sqlite3_file* file) {
+  HeldFrames::before_publishing(file);
+  call_inner<&sqlite3_io_methods::xShmBarrier>(file);
+}
+
 int read_checked(sqlite3_file* handle, void* out, int size, sqlite3_int64 offset) {
   auto& file = *static_cast<CheckedFile*>(handle);
   if (size < file.page_bytes && offset > 0 && offset % file.page_bytes == 0) {
@@ -68,7 +167,7 @@ int read_checked(sqlite3_file* handle, void* out, int size, sqlite3_int64 offset
     std::memcpy(out, page.data(), static_cast<std::size_t>(size));
     return code;
   }
-  const int code = call_inner<&sqlite3_io_methods::xRead>(handle, out, size, offset);
+  const int code = call_settled<&sqlite3_io_methods::xRead>(handle, out, size, offset);
   if (code != SQLITE_OK) return code;
   const ByteView bytes(static_cast<const std::uint8_t*>(out), static_cast<std::size_t>(size));
   file.note_header(bytes.data(), size, offset);
@@ -104,6 +203,8 @@ int write_checked(sqlite3_file* handle, const void* in, int size, sqlite3_int64 
   auto* const bytes = static_cast<std::uint8_t*>(const_cast<void*>(in));
   file.note_header(bytes, size, offset);
   if (file.checks(size, offset)) write_page_checksum({bytes, static_cast<std::size_t>(size)});
+  if (HeldFrames* const held = HeldFrames::of(handle))
+    return held->add(file, {bytes, static_cast<std::size_t>(size)}, offset);
   return call_inner<&sqlite3_io_methods::xWrite>(handle, in, size, offset);
 }
 
@@ -139,9 +240,9 @@ const sqlite3_io_methods kCheckedMethods = {2,
                                             close_checked,
                                             read_checked,
                                             write_checked,
-                                            DUNLIN_INNER(xTruncate),
-                                            DUNLIN_INNER(xSync),
-                                            DUNLIN_INNER(xFileSize),
+                                            call_settled<&sqlite3_io_methods::xTruncate>,
+                                            sync_checked,
+                                            call_settled<&sqlite3_io_methods::xFileSize>,
                                             DUNLIN_INNER(xLock),
                                             DUNLIN_INNER(xUnlock),
                                             DUNLIN_INNER(xCheckReservedLock),
@@ -150,7 +251,7 @@ const sqlite3_io_methods kCheckedMethods = {2,
                                             characteristics,
                                             DUNLIN_INNER(xShmMap),
                                             lock_wal,
-                                            DUNLIN_INNER(xShmBarrier),
+                                            index_barrier,
                                             DUNLIN_INNER(xShmUnmap),
                                             nullptr,
                                             nullptr};
@@ -238,6 +339,16 @@ Result<void> vacuum_into(Connection& db, const std::string& path) {
   Result<void> done = db.run("VACUUM INTO ?1", path);
   page_bytes_of_copy = 0;
   return done;
+}
+
+Result<void> commit_with_room(Connection& db, Transaction& transaction, std::int64_t page_bytes) {
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(db.raw(), "main", SQLITE_FCNTL_FILE_POINTER, &file);
+  HeldFrames held(file, page_bytes);
+  Result<void> done = transaction.commit();
+  if (!held.lacks_room()) return done;
+  return {Errc::storage_full, std::string("the disk has no room for ") +
+                                  sqlite3_db_filename(db.raw(), "main") + " to grow"};
 }
 
 // SQLite has computed the checksum of a WAL frame before we see the page, and recovery would drop a

@@ -21,6 +21,10 @@ void enable_page_checksums(Connection& db);
 Result<void> create_tables(Connection& db, const char* sql);
 // Writes a compact copy of a database, which has checksums if the original has them.
 Result<void> vacuum_into(Connection& db, const std::string& path);
+// Commits a transaction of a database in WAL mode, and joins the writes of its frames. Returns
+// `storage_full` unless the database file can also get the room for the new pages. Checkpoints then
+// succeed even if another program fills the disk, so entries can still be deleted.
+Result<void> commit_with_room(Connection& db, Transaction& transaction, std::int64_t page_bytes);
 
 void write_page_checksum(std::span<std::uint8_t> page);
 bool has_valid_checksum(ByteView page);

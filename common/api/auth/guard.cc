@@ -315,8 +315,8 @@ std::vector<std::string> Guard::loopback_writers() const {
   return loopback_writers_.names_since(utc_now() - kUtcDay);
 }
 
-void Guard::identify(http::Request& request) {
-  if (request.budget != nullptr && !http::may_have_credentials_in_body(request)) return;
+bool Guard::identify(http::Request& request) {
+  if (request.budget != nullptr && !http::may_have_credentials_in_body(request)) return false;
   const Rights rights = rights_of(request, false);
   const feature::Permission needed = permission_of(request);
   const bool trusted = rights.write && !rights.role.empty();
@@ -340,14 +340,20 @@ void Guard::identify(http::Request& request) {
                              .trusted = trusted,
                              .on_excess = report,
                              .labels = rights.labels});
+  // The node knows revocations, a session may have to be extended, and the kernel knows local
+  // users.
+  const bool is_quick = request.client_certificate.empty() && running.certificates.empty() &&
+                        !rights.account &&
+                        !(may_be_import(request) && http::is_loopback(request.client_address));
   if (needed == feature::Permission::anybody || (!request.authenticated && !rights.certificate))
-    return;
+    return is_quick;
   // The access check follows, so it notices a revocation that comes before this entry.
   const std::lock_guard lock(mutex_);
   if (!running.certificates.empty() && !watcher_.joinable())
     watcher_ = std::jthread([this](const std::stop_token& stop) { watch_certificates(stop); });
   std::erase_if(running_, [](const Running& each) { return each.budget.expired(); });
   running_.push_back(std::move(running));
+  return is_quick;
 }
 
 void Guard::end_requests(const std::function<bool(const Running&)>& is_revoked) {

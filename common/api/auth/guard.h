@@ -73,7 +73,8 @@ class Guard {
   std::vector<std::string> loopback_writers() const;
 
   // Serves as ServerOptions::identify. A revocation of the client's credential ends the budget.
-  void identify(http::Request& request);
+  // Returns true if checking this client's right to append takes no wait.
+  bool identify(http::Request& request);
   // Ends the running requests whose session or token is no longer valid.
   void end_revoked_requests();
 

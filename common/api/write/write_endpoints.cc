@@ -2,7 +2,9 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/api/write/quick_appender.h"
 #include "common/base/problems/problem_table.h"
+#include "common/base/request_budget.h"
 #include "common/base/text/text.h"
 #include "common/base/time/dated_ahead.h"
 #include "common/base/time/wall_clock.h"
@@ -14,6 +16,9 @@
 namespace dunlin::api {
 
 namespace {
+
+// The thread that polls parses a body of up to this size, which takes less than a millisecond.
+constexpr std::size_t kQuickBytesMax = 8 << 10;
 
 // Returns a response with the header by which clients recognise InfluxDB.
 http::Response as_influxdb(int status, const nlohmann::json& body = {}) {
@@ -71,12 +76,21 @@ http::Response answer_repeat(const ImportReceipt& receipt) {
 
 }  // namespace
 
+struct WriteEndpoints::Upload {
+  Sender sender;
+  std::string receipt;
+  std::optional<QuickAppender> quick = {};
+  PostedBody::Options options = {};  // only with `quick`
+  std::shared_ptr<PostedBody> body = {};
+};
+
 // Asking SQLite whether the policies have changed would cost more than parsing a small request.
-Result<series::RetentionWatch::Rules> WriteEndpoints::policies() {
+Result<series::RetentionWatch::Rules> WriteEndpoints::policies(const http::Request& request) {
   if (!context_.tables_version) return retention_.get_policies();
   const std::uint64_t version = context_.tables_version();
   std::unique_lock lock(mutex_);
-  if (policies_ != nullptr && policies_version_ == version) return policies_;
+  // is_quick() has just compared the versions.
+  if (policies_ != nullptr && (request.quick || policies_version_ == version)) return policies_;
   lock.unlock();
   DUNLIN_ASSIGN(const auto fresh, retention_.get_policies());
   lock.lock();
@@ -93,7 +107,7 @@ Result<std::string> WriteEndpoints::database_of(const http::Request& request) {
   std::string name = database_name(given, policy);
   // An import has got its tag from begin_import().
   if (context_.config().database.role == Role::gateway && !request.parameter("import")) {
-    DUNLIN_ASSIGN(const auto known, policies());
+    DUNLIN_ASSIGN(const auto known, policies(request));
     name = known->tag_of(given, policy);
   }
   if (formats::check_field_name(name).ok()) return name;
@@ -132,6 +146,20 @@ bool WriteEndpoints::is_upload(const http::Request& request) {
   return request.method == "POST" &&
          (request.path == "/write" || request.path == "/api/v2/write" ||
           request.path == "/api/v3/write_lp" || request.path == "/v1/readings");
+}
+
+bool WriteEndpoints::is_quick(const http::Request& request) {
+  if (!is_upload(request) || request.query.contains("import") ||
+      request.headers.contains("content-encoding") || request.headers.contains("dunlin-flush") ||
+      number_from<std::size_t>(request.header("content-length")).value_or(SIZE_MAX) >
+          kQuickBytesMax)
+    return false;
+  const bool names_database = request.query.contains("db") || request.query.contains("bucket");
+  if (context_.config().database.role != Role::gateway || !names_database) return true;
+  if (!context_.tables_version) return false;
+  const std::uint64_t version = context_.tables_version();
+  const std::lock_guard lock(mutex_);
+  return policies_ != nullptr && policies_version_ == version;
 }
 
 std::vector<feature::Route> WriteEndpoints::routes() {
@@ -240,14 +268,28 @@ http::Response WriteEndpoints::receive(const Sender& sender, const http::Request
   options.gzip = encoding == "gzip";
   if (!options.gzip && !encoding.empty() && encoding != "identity")
     return fail(415, "send the body uncompressed, or with Content-Encoding: gzip");
-  const auto body = PostedBody::open(*context_.appender, std::move(options));
+  const auto upload = std::make_shared<Upload>(Upload{sender, receipt});
+  if (request.quick) upload->options = options;
+  feature::Appender& log = *context_.appender;
+  const auto body =
+      PostedBody::open(request.quick ? upload->quick.emplace(log) : log, std::move(options));
   if (!body.ok()) return fail(400, body.error().context);
-  return {.upload = [this, sender, receipt, body = *body](
-                        std::string_view piece, bool last) -> std::optional<http::Response> {
-    const Result<void> fed = body->feed(piece, last);
-    if (fed.ok() && !last) return std::nullopt;
-    return finish(sender, *body, fed, receipt);
+  upload->body = *body;
+  return {.upload = [this, upload](std::string_view piece, bool last) {
+    return take_piece(*upload, piece, last);
   }};
+}
+
+std::optional<http::Response> WriteEndpoints::take_piece(Upload& upload, std::string_view piece,
+                                                         bool last) {
+  std::optional<QuickAppender>& quick = upload.quick;
+  if (quick && quick->gave_up()) {
+    quick->resume();
+    upload.body = PostedBody::open(*quick, upload.options).value();
+  }
+  const Result<void> fed = upload.body->feed(piece, last);
+  if ((fed.ok() && !last) || (quick && quick->gave_up())) return std::nullopt;
+  return finish(upload.sender, *upload.body, fed, upload.receipt);
 }
 
 http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& body,
@@ -279,9 +321,17 @@ http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& bo
   } else {
     response = api == Api::influx3 ? influxdb3_refusal(counts) : influxdb_refusal(counts);
   }
-  const auto deferred = std::make_shared<http::Deferred>();
+  note_faults(sender, counts);
+  if (!sender.flushes && receipt.empty()) return response;
+  const bool complete = counts.uncertain == 0 && !counts.times.empty();
+  return answer_after_flush(api, std::move(response),
+                            {complete ? receipt : "", counts.times, counts.refused});
+}
+
+// Keeps refused lines and wrong clocks for the status.
+void WriteEndpoints::note_faults(const Sender& sender, const PostedBody::Counts& counts) {
   const std::lock_guard lock(mutex_);
-  if ((api != Api::own || counts.hit_input) && counts.refused > 0) {
+  if ((sender.api != Api::own || counts.hit_input) && counts.refused > 0) {
     refused_ += counts.refused;
     last_refusal_ =
         "A client from " + sender.client.text() +
@@ -294,40 +344,24 @@ http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& bo
     misdating_writer_ = sender.client.text();
     misdated_at_ = steady_now();
   }
-  if (!sender.flushes && receipt.empty()) return response;
-  if (!committer_.joinable())
-    committer_ = std::jthread([this](const std::stop_token& stop) { commit(stop); });
-  const bool complete = counts.uncertain == 0 && !counts.times.empty();
-  waiting_.push_back({api,
-                      std::move(response),
-                      deferred,
-                      {complete ? receipt : "", counts.times, counts.refused}});
-  if (waiting_.size() == 1 || waiting_.size() == expected_) wake_.notify_one();
-  return {.deferred = deferred};
 }
 
-void WriteEndpoints::commit(const std::stop_token& stop) {
-  for (std::unique_lock lock(mutex_); wake_.wait(lock, stop, [this] { return !waiting_.empty(); });
-       lock.lock()) {
-    // A commit costs far more than a request. So wait a moment for most of the busy clients.
-    wake_.wait_for(lock, stop, std::chrono::milliseconds(1),
-                   [this] { return waiting_.size() >= expected_; });
-    std::vector<Waiting> taken = std::exchange(waiting_, {});
-    lock.unlock();
-    const Result<void> flushed = context_.appender->flush();
-    lock.lock();
-    expected_ = (taken.size() + waiting_.size()) * 3 / 4;
-    lock.unlock();
-    for (auto& [api, response, deferred, receipt] : taken) {
-      if (flushed.ok() && !receipt.key.empty()) (void)save_receipt(context_.log_path(), receipt);
-      if (!flushed.ok())
-        response =
-            api == Api::own ? http::problem(flushed.error()) : influxdb_error(flushed.error());
-      std::string text = std::exchange(response.body, {});
-      deferred->begin(std::move(response));
-      deferred->end(std::move(text));
-    }
-  }
+// The callback may outlive this object, so it has copies of all that it needs.
+http::Response WriteEndpoints::answer_after_flush(Api api, http::Response response,
+                                                  ImportReceipt receipt) {
+  const RequestBudget::Scope of_the_node(nullptr);
+  const auto deferred = std::make_shared<http::Deferred>();
+  const bool saves = !receipt.key.empty();
+  context_.appender->after_flush(
+      [api, deferred, response = std::move(response), receipt = std::move(receipt),
+       path = saves ? context_.log_path() : ""](const Result<void>& flushed) mutable {
+        if (flushed.ok() && !receipt.key.empty()) (void)save_receipt(path, receipt);
+        deferred->answer(flushed.ok()      ? std::move(response)
+                         : api == Api::own ? http::problem(flushed.error())
+                                           : influxdb_error(flushed.error()));
+      },
+      saves);
+  return {.deferred = deferred};
 }
 
 // Warns before writes fail for lack of room. Also, many clients drop refused lines without a word.

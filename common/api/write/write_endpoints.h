@@ -1,8 +1,6 @@
 #pragma once
 
-#include <condition_variable>
 #include <mutex>
-#include <thread>
 
 #include "common/api/auth/recent_writers.h"
 #include "common/api/write/import_receipts.h"
@@ -14,8 +12,8 @@ namespace dunlin::api {
 
 // Takes readings: POST /v1/readings, and InfluxDB's /write, /api/v2/write and /api/v3/write_lp with
 // /ping and /health (docs/reference/http.md, "Writing readings"). Answers when the readings are
-// durable. Requests wait for that without a thread, and share their commits. Thread-safe. This
-// object must outlive the servers.
+// durable. Requests wait for that without a thread, and share their commits. A small request needs
+// no handler thread either. Thread-safe. This object must outlive the servers.
 class WriteEndpoints {
  public:
   // `refused` learns of each writer's outcome, and must outlive this object.
@@ -23,6 +21,8 @@ class WriteEndpoints {
 
   std::vector<feature::Route> routes();
   static bool is_upload(const http::Request& request);  // for http::ServerOptions
+  // Returns whether the head of a request makes it an http::Request::quick. Never blocks.
+  bool is_quick(const http::Request& request);
 
  private:
   enum class Api { own, influx, influx3 };
@@ -37,12 +37,7 @@ class WriteEndpoints {
     bool on_socket;  // there the person who runs a command sees its errors
     bool flushes;    // the answer waits until the readings are durable
   };
-  struct Waiting {
-    Api api;
-    http::Response response;
-    std::shared_ptr<http::Deferred> deferred;
-    ImportReceipt receipt;  // with an empty key if none is due
-  };
+  struct Upload;
 
   Result<std::string> database_of(const http::Request& request);
   http::Response begin_import(const http::Request& request);
@@ -54,26 +49,24 @@ class WriteEndpoints {
                          PostedBody::Options options, const std::string& receipt = {});
   http::Response finish(const Sender& sender, const PostedBody& body, const Result<void>& fed,
                         const std::string& receipt);
-  Result<series::RetentionWatch::Rules> policies();
-  void commit(const std::stop_token& stop);
+  std::optional<http::Response> take_piece(Upload& upload, std::string_view piece, bool last);
+  void note_faults(const Sender& sender, const PostedBody::Counts& counts);
+  http::Response answer_after_flush(Api api, http::Response response, ImportReceipt receipt);
+  Result<series::RetentionWatch::Rules> policies(const http::Request& request);
   void add_problem(feature::Status& status);
 
   feature::Context& context_;
   RecentWriters& refused_writers_;
   series::RetentionWatch retention_{context_.log_path()};
   std::mutex mutex_;
-  std::condition_variable_any wake_;
   series::RetentionWatch::Rules policies_;  // as of Context::tables_version in the next member
   std::uint64_t policies_version_ = 0;
-  std::vector<Waiting> waiting_;
-  std::size_t expected_ = 0;      // how many requests the next commit should have
   std::uint64_t refused_ = 0;     // lines since the start
   std::string misdating_writer_;  // the last one whose clock seemed to be ahead
   Instant misdated_at_{};
   std::string last_refusal_;
   bool refused_all_ = false;  // as in PostedBody::Counts, of the last refusal
   Recurrence refusals_;
-  std::jthread committer_;  // starts with the first request
 };
 
 }  // namespace dunlin::api

@@ -380,7 +380,10 @@ Result<void> SeriesOwners::admit(const TokenWrite& write,
   const StreamSchema& schema = write.schema;
   if (!write.rows.complete() || write.rows.fields() != schema.fields.size())
     return {};  // the log refuses them
-  std::unique_lock lock(mutex_);
+  const auto would_wait = [] { return Error{Errc::backpressure, "the inputs are busy", "busy"}; };
+  std::unique_lock lock(mutex_, std::defer_lock);
+  if (write.waits) lock.lock();
+  if (!write.waits && !(lock.try_lock() && ready_)) return would_wait();
   if (!became_ready_.wait_for(lock, kRecognisedWithin, [this] { return ready_; }))
     return Error{Errc::backpressure, "the inputs have not started yet; try again", "busy"};
   if (const Known* const owner = guard_of_namesake(schema))
@@ -392,6 +395,7 @@ Result<void> SeriesOwners::admit(const TokenWrite& write,
   const std::uint64_t newcomer = stable_hash("\ntoken " + write.token, stable_hash(schema.name));
   bool was_first = false;
   if (!owners_.contains(newcomer)) {
+    if (!write.waits) return would_wait();
     lock.unlock();
     DUNLIN_ASSIGN(was_first, has_written());
     if (!was_first) note_newcomer(schema.name, newcomer);

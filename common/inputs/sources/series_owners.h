@@ -34,6 +34,7 @@ class SeriesOwners {
     const StreamSchema& schema;
     const Rows& rows;
     UtcMicros now;
+    bool waits = true;  // if false, admit() returns `backpressure` in place of any wait
   };
   // Returns `invalid_argument` with the reason kSensorOfInput if a rule could take one of the rows
   // for that of an input's sensor (docs/reference/configuration.md, "Tokens and inputs").

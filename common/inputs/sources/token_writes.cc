@@ -23,7 +23,7 @@ class InputGuard final : public feature::Appender {
 
   Result<std::size_t> append(feature::PostedReadings posted) override {
     if (!posted.token.empty()) {
-      DUNLIN_TRY(owners_.admit({posted.token, posted.schema, posted.rows, utc_now()},
+      DUNLIN_TRY(owners_.admit({posted.token, posted.schema, posted.rows, utc_now(), posted.waits},
                                [&] { return has_written(posted); }));
     }
     return next_->append(std::move(posted));
@@ -36,6 +36,9 @@ class InputGuard final : public feature::Appender {
   Result<void> check_room() override { return next_->check_room(); }
   Result<void> flush() override { return next_->flush(); }
   std::uint64_t journal_id() const override { return next_->journal_id(); }
+  void after_flush(OnFlushed done, bool uses_disk) override {
+    next_->after_flush(std::move(done), uses_disk);
+  }
 
  private:
   // Each token has its own definitions of streams, and they outlast its readings.

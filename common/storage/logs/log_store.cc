@@ -20,6 +20,7 @@
 #include "common/storage/logs/schema.h"
 #include "common/storage/logs/sources.h"
 #include "common/storage/logs/table_snapshots.h"
+#include "common/storage/page_checksums.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::storage {
@@ -236,22 +237,15 @@ Result<std::vector<WriteOutcome>> LogStore::write(const Changes& changes,
   DUNLIN_TRY(keep_sources(db_, changes.sources));
   if (changes.link) DUNLIN_TRY(write_meta(db_, "link", to_hex(*changes.link)));
   for (const auto& [log, row] : changed) DUNLIN_TRY(write_row(row));
-  DUNLIN_TRY(allocate());
-  DUNLIN_TRY(transaction.commit());
+  DUNLIN_TRY(commit_with_room(transaction));
   return outcomes;
 }
 
-// Preallocates disk space for new database pages before the commit. Checkpoints then succeed even
-// if another program fills the disk, so the store can still delete entries and reuse their pages.
-Result<void> LogStore::allocate() {
-  DUNLIN_ASSIGN(std::int64_t bytes, db_.query_integer("PRAGMA page_count"));
+Result<void> LogStore::commit_with_room(Transaction& transaction) {
   if (page_size_ == 0) {
     DUNLIN_ASSIGN(page_size_, db_.query_integer("PRAGMA page_size"));
   }
-  bytes *= page_size_;
-  const int code = sqlite3_file_control(db_.raw(), "main", SQLITE_FCNTL_SIZE_HINT, &bytes);
-  if (code == SQLITE_OK || code == SQLITE_NOTFOUND) return {};
-  return {Errc::storage_full, "the disk has no room for " + options_.path + " to grow"};
+  return storage::commit_with_room(db_, transaction, page_size_);
 }
 
 // Switches this node to a new, empty set of logs (an epoch). Saves the node's logical clock first,
@@ -603,30 +597,41 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
   return {};
 }
 
+// A commit costs more than merging a few lone readings, so several small merges share one.
 Result<std::uint64_t> LogStore::merge_step() {
-  const LogId* due = merger_.due();
-  if (due == nullptr) return std::uint64_t{0};
-  const LogId log = *due;
-  LogRow row = rows_.at(log);
-  // Do not merge segments of this node's former logs. If such a log turns out to conflict with
-  // another copy, we may have to cut it at one of its original segment boundaries.
-  if (log.node == node_ && log.epoch != epoch_) {
-    merger_.pass(log);
-    return std::uint64_t{0};
+  constexpr int kLooksMax = 32;
+  constexpr std::uint64_t kBytesEnough = 16 * 1024;
+  std::optional<Transaction> transaction;
+  std::map<LogId, LogRow> changed;
+  std::uint64_t fewer = 0, bytes = 0;
+  for (int looks = 0; looks < kLooksMax && bytes < kBytesEnough && merger_.due(); ++looks) {
+    const LogId log = *merger_.due();
+    // Do not merge segments of this node's former logs. If such a log turns out to conflict with
+    // another copy, we may have to cut it at one of its original segment boundaries.
+    if (log.node == node_ && log.epoch != epoch_) {
+      merger_.pass(log);
+      continue;
+    }
+    const LogRow& committed = rows_.at(log);
+    const bool own = log.node == node_ && log.track != kControlTrack;
+    DUNLIN_ASSIGN(const std::optional<SegmentMerger::Replacement> replacement,
+                  merger_.next(log, committed.id, own ? &committed.state.acked() : nullptr));
+    if (!replacement) continue;
+    if (!transaction) {
+      DUNLIN_ASSIGN(Transaction begun, Transaction::begin(db_));
+      transaction.emplace(std::move(begun));
+    }
+    DUNLIN_TRY(replace(*replacement, changed.try_emplace(log, committed).first->second));
+    fewer += replacement->gone.size();
+    bytes += replacement->into.bytes;
+    for (const StoredSpan& span : replacement->gone) bytes += span.bytes;
   }
-  const bool own = log.node == node_ && log.track != kControlTrack;
-  DUNLIN_ASSIGN(const std::optional<SegmentMerger::Replacement> replacement,
-                merger_.next(log, row.id, own ? &row.state.acked() : nullptr));
-  if (!replacement) return std::uint64_t{0};
-  const std::uint64_t before = row.segments;
-  DUNLIN_TRY(replace(*replacement, row));
-  const std::uint64_t fewer = before - row.segments;
-  adopt(std::move(row));
+  if (transaction) DUNLIN_TRY(transaction->commit());
+  for (auto& [log, row] : changed) adopt(std::move(row));
   return fewer;
 }
 
 Result<void> LogStore::replace(const SegmentMerger::Replacement& replacement, LogRow& row) {
-  DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db_));
   for (const StoredSpan& span : replacement.gone) {
     DUNLIN_TRY(delete_one_.run(span.id));
     row.bytes -= span.bytes;
@@ -643,8 +648,7 @@ Result<void> LogStore::replace(const SegmentMerger::Replacement& replacement, Lo
     row.bytes += replacement.merged->bytes->size();
     row.bytes -= replacement.into.bytes;
   }
-  DUNLIN_TRY(write_row(row));
-  return transaction.commit();
+  return write_row(row);
 }
 
 Result<std::vector<StoredSegment>> LogStore::read(const LogId& log, Interval wanted,
@@ -871,8 +875,7 @@ Result<void> LogStore::change_history(const std::function<Result<void>(Connectio
     return {Errc::storage_full, "the file had no room for the tables of history at its start"};
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db_));
   DUNLIN_TRY(change(db_));
-  DUNLIN_TRY(allocate());
-  return transaction.commit();
+  return commit_with_room(transaction);
 }
 
 Result<bool> LogStore::shrink() {

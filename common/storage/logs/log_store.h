@@ -105,9 +105,9 @@ class LogStore {
   // OldSegment::replaced_by.
   Result<std::vector<OldSegment>> obsolete_segments(Role role);
 
-  // Merges some small segments of one log in a separate, short transaction. Returns the reduction
-  // in the number of segments. Hashes, states and query results stay the same. An error changes
-  // nothing. See SegmentMerger for the rules.
+  // Merges some small segments of a few logs in a separate, short transaction. Returns the
+  // reduction in the number of segments. Hashes, states and query results stay the same. An error
+  // changes nothing. See SegmentMerger for the rules.
   Result<std::uint64_t> merge_step();
   // Runs statements on the tables of history (history.h) in one transaction. An error changes
   // nothing.
@@ -179,7 +179,7 @@ class LogStore {
   Result<void> cut(LogRow& row, Seq last, const Hash& hash);
   Result<void> delete_range(LogRow& row, Interval interval);
   Result<void> delete_segments(const Release& release, std::map<LogId, LogRow>& changed);
-  Result<void> allocate();
+  Result<void> commit_with_room(Transaction& transaction);
   Result<std::vector<StoredSegment>> read_row(std::int64_t row, Interval wanted, std::uint64_t max);
   struct Oldest {
     std::uint64_t bytes_min = ~std::uint64_t{0};
