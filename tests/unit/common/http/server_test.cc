@@ -12,12 +12,14 @@
 #include <atomic>
 #include <future>
 #include <memory>
+#include <mutex>
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "common/http/deferred.h"
 #include "common/http/host.h"
 
 namespace dunlin::http {
@@ -340,6 +342,74 @@ TEST_F(HttpServer, OnlyAnUploadMayBeLargeOrEncoded) {
   const Client stray(port);
   stray.send("POST /nowhere" + head + "Content-Length: 1\r\n\r\nx");
   EXPECT_EQ(status_of(stray.rest()), 404) << "the encoding is not the cause";
+}
+
+const ServerOptions kQuickUploads{.threads = 1,
+                                  .is_upload = [](const Request&) { return true; },
+                                  .identify = [](Request& request) { request.quick = true; }};
+
+std::string upload_of(const std::string& body) {
+  return "POST /up HTTP/1.1\r\nHost: h\r\nContent-Length: " + std::to_string(body.size()) +
+         "\r\n\r\n" + body;
+}
+
+TEST_F(HttpServer, AQuickUploadGetsAHandlerThreadOnlyIfItAsks) {
+  Server server(kQuickUploads);
+  server.route("POST", "/up", [](const Request&) {
+    return Response{.upload = [began = std::this_thread::get_id(), asked = false](
+                                  std::string_view piece, bool) mutable -> std::optional<Response> {
+      if (piece == "wait" && !std::exchange(asked, true)) return std::nullopt;
+      const bool moved = began != std::this_thread::get_id();
+      return Response{.body = std::string(piece) + (moved ? " moved" : " stayed")};
+    }};
+  });
+  const Client client(*server.start("127.0.0.1:0"));
+  client.send(upload_of("go"));
+  EXPECT_TRUE(client.answer().ends_with("go stayed"));
+  client.send(upload_of("wait"));
+  EXPECT_TRUE(client.answer().ends_with("wait moved"));
+}
+
+TEST_F(HttpServer, TheProducerAnswersAnUploadAndNeverWaitsForItsClient) {
+  std::mutex mutex;
+  std::vector<std::shared_ptr<Deferred>> waiting;
+  Server server(kQuickUploads);
+  server.route("POST", "/up", [&](const Request&) {
+    return Response{.upload = [&](std::string_view piece, bool) {
+      if (piece == "now") return Response{.body = "at once"};
+      const std::lock_guard lock(mutex);
+      return Response{.deferred = waiting.emplace_back(std::make_shared<Deferred>())};
+    }};
+  });
+  const int port = *server.start("127.0.0.1:0");
+  const Client client(port), other(port);
+  // The answer to another client shows that the polling thread has finished with the first one.
+  const auto next_waiting = [&] {
+    for (std::shared_ptr<Deferred> next;;) {
+      other.send(upload_of("now"));
+      EXPECT_TRUE(other.answer().ends_with("at once"));
+      if (next != nullptr) return next;
+      const std::lock_guard lock(mutex);
+      if (!waiting.empty()) next = std::exchange(waiting, {}).front();
+    }
+  };
+  // The large answer does not fit into the socket, and the client reads only afterwards.
+  for (const std::string& body :
+       {std::string("one"), std::string(12 << 20, 'x'), std::string("two")}) {
+    client.send(upload_of("later"));
+    next_waiting()->answer({.body = body});
+    EXPECT_TRUE(client.answer().ends_with("\r\n\r\n" + body));
+  }
+  // A client that sends on, and then shuts its output, still gets its answers in order.
+  client.send(upload_of("later"));
+  const std::shared_ptr<Deferred> first = next_waiting();
+  client.send(upload_of("now"));
+  ::shutdown(client.fd(), SHUT_WR);
+  first->answer({.body = "first"});
+  const std::string both = client.rest();
+  EXPECT_EQ(status_of(both), 200);
+  EXPECT_NE(both.find("\r\n\r\nfirstHTTP/1.1 200"), std::string::npos) << both;
+  EXPECT_TRUE(both.ends_with("at once")) << both;
 }
 
 TEST_F(HttpServer, AClientMayRepeatARequestThatTookTooLong) {

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <future>
 #include <thread>
 
 #include "common/node/transport/topic_filter.h"
@@ -290,6 +291,63 @@ TEST_F(NodeTest, FlushSaysWhenTheDiskIsTooSlow) {
     EXPECT_EQ(flushed.error().code, Errc::timeout);
   }
   EXPECT_TRUE(node_->flush(20s).ok());
+  EXPECT_EQ(stored(), one_to(10));
+}
+
+TEST_F(NodeTest, AnAppendThatMustNotWaitLeavesNoTraceIfItWould) {
+  options_.replica.origin.unwritten_bytes_max = 2000;
+  start();
+  {
+    const SlowDisk slow(path_);
+    ASSERT_TRUE(eventually([&] { return node_->try_append(kNumbers, numbers(1, 100), {}).ok(); }));
+    for (int tries = 0; tries < 20; ++tries) {
+      (void)node_->brief_report();
+      EXPECT_EQ(node_->try_append(kNumbers, numbers(101, 102), {}).error().code,
+                Errc::backpressure);
+    }
+  }
+  ASSERT_TRUE(node_->flush(20s).ok());
+  EXPECT_EQ(stored(), one_to(100));
+}
+
+TEST_F(NodeTest, TheDisksThreadSignsAndAnswersAWaitingWriter) {
+  WatchedSigner signer(*key_);
+  start({}, &signer);
+  std::promise<std::thread::id> disk;
+  std::future<std::thread::id> asked = disk.get_future();
+  node_->disk().post([&] { disk.set_value(std::this_thread::get_id()); });
+  const std::thread::id of_disk = asked.get();
+  std::int64_t last = 0;
+  EXPECT_TRUE(eventually([&] {
+    last += 1;
+    EXPECT_TRUE(append(last, last).ok());
+    const auto answered = std::make_shared<std::promise<std::thread::id>>();
+    std::future<std::thread::id> by = answered->get_future();
+    node_->when_durable({}, [answered](const Result<void>& done) {
+      EXPECT_TRUE(done.ok());
+      answered->set_value(std::this_thread::get_id());
+    });
+    const bool on_disk_thread = by.get() == of_disk;
+    EXPECT_EQ(stored(), one_to(last));
+    return on_disk_thread && signer.by.load() == of_disk;
+  }));
+  node_->stop();  // before the signer ends
+}
+
+TEST_F(NodeTest, AWaitingWriterGivesUpOnAStalledDiskAfterAStop) {
+  start();
+  std::promise<void> gate;
+  node_->disk().post([opened = gate.get_future().share()] { opened.wait(); });
+  ASSERT_TRUE(append(1, 10).ok());
+  std::stop_source stopped;
+  stopped.request_stop();
+  const auto answered = std::make_shared<std::promise<Result<void>>>();
+  std::future<Result<void>> answer = answered->get_future();
+  node_->when_durable(stopped.get_token(),
+                      [answered](const Result<void>& done) { answered->set_value(done); });
+  EXPECT_EQ(answer.get().error().code, Errc::timeout);
+  gate.set_value();
+  ASSERT_TRUE(node_->flush(20s).ok());
   EXPECT_EQ(stored(), one_to(10));
 }
 
