@@ -75,7 +75,8 @@ TEST(PageChecksums, ACommitWithRoomJoinsItsFramesAndGrowsTheFile) {
       ASSERT_TRUE(commit_with_room(db, transaction, 1024).ok());
       total += bytes;
       if (total < 300'000) {
-        EXPECT_LE(writes_so_far() - before, 4);
+        // SQLite may also write a byte into each new block of the database file.
+        EXPECT_LE(writes_so_far() - before, 6);
       }
       EXPECT_EQ(reader.query_integer("SELECT sum(length(b)) FROM t").value(), total);
       EXPECT_EQ(reader.query_text("PRAGMA integrity_check").value(), "ok");
