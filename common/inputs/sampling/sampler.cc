@@ -132,7 +132,7 @@ Rows without_unfit(const StreamSchema& schema, const Rows& rows, const std::stri
 }
 
 // Calls `append`, and again without the fields for which the log has no room. Then `dropped` has
-// the reason `fields_dropped`, and marks them in a payload like the log's (origin/origin.cc).
+// the reason `fields_dropped`, and marks them in a payload like the log's (stream_table.cc).
 // If no row is left, that error is also returned.
 Result<void> append_what_fits(
     const StreamSchema& schema, const Rows& rows, Result<void>& dropped,
