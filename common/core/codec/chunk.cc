@@ -111,22 +111,8 @@ class ChunkEncoder {
     const std::span<const std::int64_t> entries = rows_.of(all_.entries, values_);
     append_integers(entries);
     append_ranks(entries);
-    std::optional<Places> groups;
-    std::optional<std::uint32_t> one_group;  // the group of all readings, if they have the same
-    std::vector<std::uint32_t> groups_buffer;
-    for (const ChunkRows::Column& column : all_.columns) {
-      if (column.by_group && !groups) {
-        const std::span<const std::uint32_t> each = rows_.of(all_.groups, groups_buffer);
-        one_group = all_equal(each) ? std::optional(each[0]) : std::nullopt;
-        groups.emplace(each);
-      }
-      if (column.by_group && one_group && column.tags[*one_group] == CellTag::text) {
-        append_text(column.values[*one_group]);
-        continue;
-      }
-      const Places& places = column.by_group ? *groups : rows_;
-      append_field(places.of(column.tags, tags_), places.of(column.values, values_));
-    }
+    for (const ChunkRows::Column& column : all_.columns)
+      append_field(rows_.of(column.tags, tags_), rows_.of(column.values, values_));
   }
 
  private:
@@ -329,33 +315,6 @@ Result<void> ChunkReader::skip() {
   return {};
 }
 
-void ChunkRows::add_cell(std::size_t column, const Rows& rows, const Cell& cell, std::size_t like) {
-  Column& to = columns[column];
-  CellTag tag = CellTag::missing;
-  std::int64_t value = 0;
-  if (cell.kind == Cell::Kind::integer) {
-    tag = CellTag::integer;
-    value = cell.integer;
-  } else if (cell.kind == Cell::Kind::real) {
-    tag = CellTag::real;
-    value = std::bit_cast<std::int64_t>(cell.real);
-  } else if (cell.kind == Cell::Kind::boolean) {
-    tag = cell.boolean ? CellTag::yes : CellTag::no;
-  } else if (cell.kind == Cell::Kind::text) {
-    tag = CellTag::text;
-    const std::size_t before = std::min(like, to.tags.size() - 1);
-    if (!to.tags.empty() && to.tags[before] == CellTag::text &&
-        texts[static_cast<std::size_t>(to.values[before])] == rows.text(cell)) {
-      value = to.values[before];
-    } else {
-      value = std::ssize(texts);
-      text_bytes += sizeof(std::string) + texts.emplace_back(rows.text(cell)).size();
-    }
-  }
-  to.tags.push_back(tag);
-  to.values.push_back(value);
-}
-
 Result<ChunkRows> ChunkRows::decode(ByteView chunk) {
   DUNLIN_ASSIGN(const ChunkReader reader, ChunkReader::open(chunk));
   ChunkRows rows(reader.shape());
@@ -436,9 +395,8 @@ Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
 void ChunkRows::copy_row(std::size_t row, Rows& out) const {
   out.begin_row(times[row]);
   for (const Column& column : columns) {
-    const std::size_t at = column.by_group ? groups[row] : row;
-    const std::int64_t value = column.values[at];
-    switch (column.tags[at]) {
+    const std::int64_t value = column.values[row];
+    switch (column.tags[row]) {
       case CellTag::missing:
         out.add_missing();
         break;
@@ -450,7 +408,7 @@ void ChunkRows::copy_row(std::size_t row, Rows& out) const {
         break;
       case CellTag::no:
       case CellTag::yes:
-        out.add_boolean(column.tags[at] == CellTag::yes);
+        out.add_boolean(column.tags[row] == CellTag::yes);
         break;
       case CellTag::text:
         out.add_text(texts[static_cast<std::size_t>(value)]);

@@ -54,18 +54,13 @@ struct ChunkRows {
   struct Column {
     std::vector<CellTag> tags;
     IntColumn values;  // an integer, the bits of a real, or an index into `texts`
-    // If set, the column has a cell for each group of readings, not for each reading.
-    bool by_group = false;
   };
 
   explicit ChunkRows(const ChunkShape& of)
       : shape(of), columns(static_cast<std::size_t>(of.fields)) {}
 
-  // Appends a cell to a column. It shares its text with the cell `like`, or the last, if it can.
-  void add_cell(std::size_t column, const Rows& rows, const Cell& cell,
-                std::size_t like = SIZE_MAX);
   static Result<ChunkRows> decode(ByteView chunk);
-  // Appends the readings of a chunk of this shape. No column may be `by_group`.
+  // Appends the readings of a chunk of this shape.
   Result<void> add_chunk(ChunkReader chunk);
   void add_cells(std::size_t column, const CellColumn& cells, std::size_t rows);
   // Encodes 1 to kChunkRowsMax readings in the given order.
@@ -75,7 +70,6 @@ struct ChunkRows {
 
   ChunkShape shape;
   IntColumn times, entries, ranks;
-  std::vector<std::uint32_t> groups;  // the group of each reading, if a column is `by_group`
   std::vector<Column> columns;
   std::deque<std::string> texts;
   std::size_t text_bytes = 0;

@@ -74,7 +74,7 @@ class ColumnReader {
 
   ColumnReader(ByteView payload, std::size_t entries) : in_(payload), entries_(entries) {}
 
-  // Returns a reader for the output of encode_cells(). Call only field() and end().
+  // Returns a reader for one ColumnWriter::field(). Call only field() and end().
   static ColumnReader of_field(ByteView bytes) {
     ColumnReader reader(bytes, 0);
     reader.budget_ = ~std::uint64_t{0};

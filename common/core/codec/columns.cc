@@ -339,20 +339,6 @@ EncodedColumns encode_columns(std::span<const Entry> entries) {
   return Encoder(entries).encode();
 }
 
-EncodedColumns encode_cells(const CellColumn& cells, std::size_t rows) {
-  IntColumn tags(rows), texts;
-  for (std::size_t row = 0; row < rows; ++row)
-    tags[row] = static_cast<std::int64_t>(cells.tag(row));
-  TextDictionary dictionary;
-  dictionary.clear(cells.texts.size());
-  texts.reserve(cells.texts.size());
-  for (const std::int64_t index : cells.texts)
-    texts.push_back(dictionary.index_of(cells.dictionary[static_cast<std::size_t>(index)]));
-  EncodedColumns out;
-  ColumnWriter(out).field({tags, cells.integers, cells.reals, texts, dictionary.items()});
-  return out;
-}
-
 Result<std::vector<Entry>> decode_columns(ByteView payload, Seq first, Seq last) {
   if (last < first || last - first >= kSegmentEntriesMax) {
     return {Errc::malformed, "a segment of " + std::to_string(last - first + 1) + " entries"};

@@ -24,9 +24,6 @@ struct EncodedColumns {
 // output depends only on the input.
 EncodedColumns encode_columns(std::span<const Entry> entries);
 
-// Encodes one field alone. The dictionary of `cells` may be in any order, and may repeat texts.
-EncodedColumns encode_cells(const CellColumn& cells, std::size_t rows);
-
 // Decodes a payload strictly. Errors: `malformed` for trailing bytes, counts beyond the format
 // limits and dangling references; `truncated` if the input ends early; `too_large` when the entries
 // exceed kSegmentDecodedBytesMax. Memory use is bounded for any input.

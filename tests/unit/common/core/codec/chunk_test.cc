@@ -6,7 +6,7 @@
 
 #include "common/base/random.h"
 #include "common/core/codec/checksum.h"
-#include "common/core/codec/columns.h"
+#include "common/core/codec/column_writer.h"
 #include "common/storage/history/history_records.h"
 #include "tests/support/vectors/golden.h"
 #include "tests/support/vectors/samples.h"
@@ -29,6 +29,22 @@ Rows mixed_readings() {
   return rows;
 }
 
+CellColumn column_of(const Rows& rows, const Cell& cell) {
+  switch (cell.kind) {
+    case Cell::Kind::integer:
+      return {.only = CellTag::integer, .integers = {cell.integer}};
+    case Cell::Kind::real:
+      return {.only = CellTag::real, .reals = {std::bit_cast<std::int64_t>(cell.real)}};
+    case Cell::Kind::boolean:
+      return {.only = cell.boolean ? CellTag::yes : CellTag::no};
+    case Cell::Kind::text:
+      return {.only = CellTag::text, .texts = {0}, .dictionary = {rows.text(cell)}};
+    case Cell::Kind::missing:
+      break;
+  }
+  return {.only = CellTag::missing};
+}
+
 Bytes chunk_of(const Rows& rows) {
   ChunkRows all({.stream = 1, .boot = {}, .fields = rows.fields()});
   for (std::size_t row = 0; row < rows.size(); ++row) {
@@ -36,7 +52,7 @@ Bytes chunk_of(const Rows& rows) {
     all.entries.push_back(1);
     all.ranks.push_back(std::ssize(all.ranks));
     for (std::size_t field = 0; field < rows.fields(); ++field)
-      all.add_cell(field, rows, rows.cell(row, field));
+      all.add_cells(field, column_of(rows, rows.cell(row, field)), 1);
   }
   std::vector<std::uint32_t> order(rows.size());
   std::iota(order.begin(), order.end(), 0U);
@@ -133,9 +149,6 @@ TEST(Chunk, TheBytesDependOnlyOnTheSelectedReadings) {
     }
     const Bytes chunk = all.encode(order);
     ASSERT_EQ(chunk, chunk_of(selected)) << seed;
-    all.columns[0].by_group = true;
-    for (std::uint32_t row = 0; row < rows.size(); ++row) all.groups.push_back(row % 3);
-    ASSERT_EQ(all.encode(order), chunk) << seed;
 
     ChunkRows twice = ChunkRows::decode(chunk).value();
     ASSERT_TRUE(twice.add_chunk(ChunkReader::open(chunk).value()).ok());
@@ -153,7 +166,10 @@ TEST(Chunk, MantissasOfAnySizeAreDividedExactly) {
     cells.only = CellTag::integer;
     for (std::int64_t i = 0; i < 19; ++i)
       cells.integers.push_back(((std::int64_t{1} << bits) + i - 9) * (i % 2 == 0 ? 1 : -1));
-    const Bytes column = encode_cells(cells, 19).bytes;
+    const auto tag = static_cast<std::int64_t>(CellTag::integer);
+    EncodedColumns encoded;
+    ColumnWriter(encoded).field({.tags = {&tag, 1}, .integers = cells.integers});
+    const Bytes& column = encoded.bytes;
     Bytes chunk = {1, 0, 1, 19};
     append_varint(chunk, (column.size() + 1) * 4 + 2);  // a scaled column
     chunk.push_back(2);                                 // its decimals
