@@ -1,6 +1,7 @@
 // Tests how a node logs changes to shared tables, and how they replicate to gateways and agents.
 #include <gmock/gmock.h>
 
+#include "common/core/replication/origin/origin.h"
 #include "tests/unit/common/core/replication/gateway_fixture.h"
 #include "tests/unit/common/core/replication/gateway_net.h"
 
