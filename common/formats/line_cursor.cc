@@ -25,7 +25,7 @@ constexpr auto kSpecialInNames = special_bytes(",= \\"), kSpecialInTexts = speci
 std::string_view plain_start(std::string_view text, const std::array<bool, 256>& special) {
   std::size_t size = 0;
   while (size < text.size() && !special[static_cast<unsigned char>(text[size])]) ++size;
-  return {text.data(), size};
+  return text.substr(0, size);
 }
 
 }  // namespace

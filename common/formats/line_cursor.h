@@ -23,6 +23,7 @@ struct LineDialect {
 // cursor, and is valid until the next call.
 class LineCursor {
  public:
+  // NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
   LineCursor(std::string_view line, std::uint8_t decimals, std::size_t at = 0)
       : line_(line), decimals_(decimals), at_(at) {}
 

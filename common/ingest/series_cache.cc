@@ -37,7 +37,7 @@ struct alignas(8) CacheRecord {
     return (std::uint32_t{sizeof(CacheRecord)} + 2U * tags + head_size + text_size + 7U) & ~7U;
   }
   bool matches(std::string_view wanted, std::string_view database) const {
-    return head() == wanted && std::string_view(text().data(), database_size) == database;
+    return head() == wanted && text().substr(0, database_size) == database;
   }
 };
 
@@ -54,6 +54,7 @@ std::size_t head_size_of(std::string_view line) {
 // Records, which never change, and a hash table of their offsets. The offset 0 means none.
 class SeriesCache::Block {
  public:
+  // NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
   Block(std::size_t bytes, std::uint32_t number)
       : number_(number),
         bytes_(bytes),
@@ -169,14 +170,14 @@ const SeriesCache::Series* SeriesCache::Reader::find(std::string_view line,
   if (in_order_ && block_->has_record_at(predicted_)) {
     const CacheRecord& next = block_->at(predicted_);
     if (next.head_size < line.size() && line[next.head_size] == ' ' &&
-        next.matches({line.data(), next.head_size}, database))
+        next.matches(line.substr(0, next.head_size), database))
       offset = predicted_;
   }
   if (offset == 0) {
     const std::size_t head_size = head_size_of(line);
     if (head_size == std::string_view::npos || head_size + database.size() > kHeadBytesMax)
       return nullptr;
-    const std::string_view head(line.data(), head_size);
+    const std::string_view head = line.substr(0, head_size);
     const std::uint64_t hash = xxh64(as_bytes(head), database.empty() ? 0 : name_hash(database));
     offset = block_->find(hash, head, database);
     if (offset == 0) offset = learn(line, head_size, database, hash);
@@ -196,7 +197,7 @@ std::string_view SeriesCache::Reader::names() const {
 // Returns the offset of the new record in block_, or 0.
 std::uint32_t SeriesCache::Reader::learn(std::string_view line, std::size_t head_size,
                                          std::string_view database, std::uint64_t hash) {
-  const std::string_view head(line.data(), head_size);
+  const std::string_view head = line.substr(0, head_size);
   if (head.contains('\n') || !formats::parse_series(head, database, reading_)) return 0;
   names_.assign(1, ' ').append(reading_.stream).push_back('\n');
   text_.clear();

@@ -67,6 +67,7 @@ void widen(Rows& rows, std::size_t fields) {
   rows = std::move(wide);
 }
 
+// NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
 void add_tag(Rows& rows, std::size_t row, std::size_t field, std::uint64_t name,
              std::string_view value) {
   std::vector<std::uint64_t> keys = std::exchange(RowParts::series(rows), {});

@@ -75,6 +75,7 @@ void Sorter::clear_columns() {
   wide_.clear();
 }
 
+// NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
 std::uint64_t Sorter::wide(std::int64_t bits, std::uint64_t kind) {
   wide_.push_back(bits);
   return cell_of(wide_.size() - 1, kind);

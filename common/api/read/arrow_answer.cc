@@ -96,7 +96,7 @@ class HeldRows final : public query::arrow::BatchBuilder {
     std::string bytes;
     put_exact(Columns(columns().size()), exact, "",
               [&bytes](std::string_view more) { bytes += more; });
-    const Result<void> held = spool_->write(std::move(bytes));
+    Result<void> held = spool_->write(std::move(bytes));
     if (!overflows_) return held;
     spool_.reset();
     return {};

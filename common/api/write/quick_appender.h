@@ -25,7 +25,7 @@ class QuickAppender final : public feature::Appender {
   Result<std::size_t> append(feature::PostedReadings posted) override;
 
  private:
-  enum class State { quick, gave_up, resumed };
+  enum class State : std::uint8_t { quick, gave_up, resumed };
   struct Batch {
     std::string stream;
     std::size_t rows = 0;

@@ -25,6 +25,7 @@ void copy_ends(char* to, const char* from, std::size_t size) {
 }
 
 // Does what memcpy() does. The pointers may be null if `size` is 0.
+// NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
 inline void copy_bytes(void* target, const void* source, std::size_t size) {
   char* const to = static_cast<char*>(target);
   const char* const from = static_cast<const char*>(source);

@@ -12,6 +12,7 @@ void TextDictionary::clear(std::size_t lookups) {
   resize(std::min(slots_max_, kFirstSlots));
 }
 
+// NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
 std::uint32_t TextDictionary::add(std::string_view text, std::uint64_t head, std::uint64_t tail,
                                   std::size_t slot) {
   if (items_.empty()) items_.reserve(slots_.size() / 2);

@@ -69,7 +69,7 @@ Result<void> Appends::try_append(const StreamSchema& schema, const Rows& rows,
     if (closed_ || !pending_.empty()) return;
     replication::Append append = append_of(schema, rows, std::move(options));
     append.ticket = last_ticket_ + 1;
-    taken = core_.replica.step(now, std::move(append));
+    taken = core_.replica.step(now, append);
     if (taken->ok() || taken->error().code != Errc::backpressure) last_ticket_ += 1;
     lock.unlock();
     core_.carry_out_later();
@@ -141,7 +141,7 @@ Result<void> Appends::flush(std::chrono::milliseconds timeout) {
 
 Result<void> Appends::await_commit(const std::stop_token& stop) {
   for (int tries = 1;; ++tries) {
-    const Result<void> flushed = flush(kWaiterPoll);
+    Result<void> flushed = flush(kWaiterPoll);
     if (flushed.ok() || flushed.error().code != Errc::timeout) return flushed;
     if (stop.stop_requested())
       return {Errc::closed, "the node stopped while it waited for the disk"};

@@ -50,7 +50,7 @@ class Appends {
  private:
   struct Pending {
     replication::Input append;
-    enum class Kind { plain, journalled, replayed } kind = Kind::plain;
+    enum class Kind : std::uint8_t { plain, journalled, replayed } kind = Kind::plain;
     // Whether the caller must wait for the commit. Guarded by mutex_.
     std::optional<Result<bool>> result = {};
   };

@@ -183,6 +183,7 @@ void Inbound::note_protocol(const Received& message) {
                          std::to_string(kProtocolVersion) + ", so no data is exchanged with it."));
   }
   std::vector<Problem> listed;
+  listed.reserve(other_protocols_.size());
   for (const auto& each : other_protocols_) listed.push_back(each.second);
   core_.problems.set("protocols", std::move(listed));
 }

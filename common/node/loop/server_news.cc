@@ -24,12 +24,13 @@ void ServerNews::read_heard(const Moment& now) {
   const std::optional<std::string> text = std::exchange(heard_, std::nullopt);
   lock.unlock();
   if (!servers_ || !text) return;
-  const KnownServers::Heard heard = servers_->hear(*text);
+  KnownServers& servers = *servers_;
+  const KnownServers::Heard heard = servers.hear(*text);
   if (heard == KnownServers::Heard::unusable && corrections_.take(now.mono)) publish();
   if (heard != KnownServers::Heard::newer) return;
   publish();
-  core_.transport->set_urls(servers_->broker_urls());
-  core_.replica.announce(now, kServersCapability, servers_->capability());
+  core_.transport->set_urls(servers.broker_urls());
+  core_.replica.announce(now, kServersCapability, servers.capability());
   core_.carry_out(now);
 }
 

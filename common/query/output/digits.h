@@ -74,6 +74,7 @@ inline char* put_fixed(char* at, std::uint64_t size, unsigned places, char point
 }
 
 // Writes a cell if its column has it as an integer or a short decimal. Otherwise returns null.
+// NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
 inline char* put_cell(char* at, const BatchColumn& column, std::size_t row, char point) {
   using enum BatchColumn::Form;
   if (!column.present.empty() && column.present[row] == 0) return nullptr;

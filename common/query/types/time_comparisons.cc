@@ -97,7 +97,7 @@ Result<void> TimePass::visit_compound(const Node& query) {
       if (are_spelt_differently(known, result) &&
           (compares || known.is_time() != result.is_time())) {
         std::string why = compares ? "UNION, EXCEPT and INTERSECT do not match a date with a time"
-                                   : "UNION ALL would mix the texts of dates with times";
+                                   : "UNION ALL may mix the texts of dates with times";
         why.append(", so cast column ").append(std::to_string(i + 1));
         return refuse_or_warn(query, why + " of each SELECT with ::timestamptz or ::date");
       }

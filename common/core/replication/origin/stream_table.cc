@@ -105,6 +105,7 @@ StreamTable::Stream& StreamTable::add_stream(const std::string& name) {
   return stream->second;
 }
 
+// NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
 const Define* StreamTable::latest_of(const std::string& name, const std::string& token) const {
   const auto stream = streams_.find(name);
   if (stream == streams_.end()) return nullptr;

@@ -33,6 +33,7 @@ TEST(KnownLines, NeedNoReadingOnceTheirStreamHasTheirTagsAndFields) {
 }
 
 // Describes the batches and errors of an input that gets random lines.
+// NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
 std::vector<std::string> random_input(std::uint64_t seed, std::size_t cache_bytes) {
   const test::CacheBound bound(cache_bytes);
   test::RandomLines lines(seed);

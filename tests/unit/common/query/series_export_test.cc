@@ -59,6 +59,7 @@ class SeriesExport : public storage::fleet::FleetTest {
   // Returns the exported lines, or the text of the error. Calls `between` after each page.
   Lines lines(nlohmann::json request, const std::function<void(int page)>& between = {}) {
     Reader reader = Reader::open(path_).value();
+    // NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
     const auto count = [](unsigned, void* rows, void* statement, void*) {
       const std::string_view sql = sqlite3_sql(static_cast<sqlite3_stmt*>(statement));
       *static_cast<std::size_t*>(rows) += sql.contains("history_series") ? 1 : 0;

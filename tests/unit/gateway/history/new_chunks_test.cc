@@ -32,6 +32,7 @@ class NewChunksTest : public storage::fleet::FleetTest {
   }
 
   // Stores a point for each room and second, as one entry for each second.
+  // NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
   void write(UtcMicros from, int count, int rooms) {
     for (int i = 0; i < count; ++i) {
       Samples samples{1, {}, from, Rows(4)};
@@ -47,7 +48,8 @@ class NewChunksTest : public storage::fleet::FleetTest {
     origin_.flush();
   }
   void pass(int count) {
-    for (int i = 0; i < count; ++i) ASSERT_TRUE(compactor_->tick(now_ += seconds(1), kNow).ok());
+    for (int i = 0; i < count; ++i)
+      ASSERT_TRUE(compactor_.value().tick(now_ += seconds(1), kNow).ok());
   }
   std::int64_t number(const std::string& sql) { return db_.query_integer(sql).value(); }
   std::int64_t chunks_ever() {
@@ -119,6 +121,7 @@ TEST_F(NewChunksTest, TheEighthShortChunkTakesInTheOthers) {
 
 class NewChunksSeeds : public NewChunksTest, public testing::WithParamInterface<int> {
  protected:
+  // NOLINTNEXTLINE(bugprone-easily-swappable-parameters)
   void add_row(Samples& samples, UtcMicros time, std::uint64_t room) {
     Rows& rows = samples.rows;
     rows.begin_row(time);
@@ -191,7 +194,7 @@ TEST_P(NewChunksSeeds, EqualWhatTheResolverMakes) {
     const std::string before = answers();
     ASSERT_THAT(before, testing::StartsWith("["));
     dirty_ = 0;
-    ASSERT_TRUE(compactor_->compact_all(kNow).ok());
+    ASSERT_TRUE(compactor_.value().compact_all(kNow).ok());
     clean_rounds += dirty_ == 0 ? 1 : 0;
     EXPECT_TRUE(answers() == before) << "round " << round;
     const std::vector<Bytes> born = derived();

@@ -31,8 +31,8 @@ class WriteEndpointsTest : public testing::TestWithParam<Role> {
     ASSERT_TRUE(opened.ok()) << opened.error().message();
     database_ = *std::move(opened);
     served_.prepare(node(), database_->path());
-    served_.context->tables_version = [] { return std::uint64_t{1}; };
-    served_.context->appender = feature::make_appender(*database_, node(), options, {}, {});
+    served_.context.value().tables_version = [] { return std::uint64_t{1}; };
+    served_.context.value().appender = feature::make_appender(*database_, node(), options, {}, {});
     served_.start();
     ASSERT_EQ(write(0), 204);
   }

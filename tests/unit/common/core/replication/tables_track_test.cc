@@ -93,12 +93,13 @@ TEST(ChangeOfAFormerEpoch, IsDropped) {
   Context context{*key,     *verifier,   Random(1),
                   Nonce{1}, Members({}), Peers(key->node(), {"north"}, Members({}))};
   Uplink uplink(context, {});
-  Origin origin(context, uplink, {.name = "agent"});
+  const OriginOptions options{.name = "agent"};
+  Origin origin(context, uplink, options);
   const Moment now{Instant(1h), SegmentMaker::kStart};
-  ASSERT_TRUE(origin.start(now, {}, {}, {}).ok());
+  origin.start(now, {}, {}, {});
   const Change change{{key->node(), context.epoch, kTablesTrack}, {4, {0x82, 0x04, 0x00}}};
   ASSERT_TRUE(origin.change(now, change).ok());  // starts a disk write that stays pending
-  origin.begin_epoch(now);
+  origin.writer().begin_epoch(now);
   const auto write = std::get<Write>(context.outputs.at(0));
   context.outputs.clear();
   const std::vector<WriteOutcome> stored(write.segments.size());

@@ -48,7 +48,7 @@ class ChangedLogs : public storage::fleet::FleetTest, public testing::WithParamI
     two_.flush();
     planned_.emplace(*Reader::open(path_));
     plain_.emplace(*Reader::open(path_));
-    plain_->keep_to_plain_rows();
+    plain_.value().keep_to_plain_rows();
   }
 
   static Samples readings(std::int64_t hour, std::int64_t level) {
@@ -77,11 +77,11 @@ class ChangedLogs : public storage::fleet::FleetTest, public testing::WithParamI
   void compare(std::int64_t hours) {
     for (const auto& [way, sql] : kQuestions) {
       SCOPED_TRACE(sql);
-      EXPECT_THAT(answer(*planned_, std::string("EXPLAIN QUERY PLAN ") + sql),
+      EXPECT_THAT(answer(planned_.value(), std::string("EXPLAIN QUERY PLAN ") + sql),
                   testing::Contains(HasSubstr(way)));
-      EXPECT_EQ(answer(*planned_, sql), answer(*plain_, sql));
+      EXPECT_EQ(answer(planned_.value(), sql), answer(plain_.value(), sql));
     }
-    EXPECT_EQ(planned_->query("SELECT count(*) FROM air").value().rows[0][0],
+    EXPECT_EQ(planned_.value().query("SELECT count(*) FROM air").value().rows[0][0],
               Value(hours * kPerHour));
   }
   // Compares before and after a gateway's compaction.
@@ -133,7 +133,7 @@ TEST_P(ChangedLogs, WithheldReadingsCountOnlyOnceTheyAreFetched) {
     one_.flush(kSummariesTrack);
   }
   expect_hours(4);
-  EXPECT_THAT(answer(*planned_, kQuestions[0].sql), testing::Contains(HasSubstr("withh")));
+  EXPECT_THAT(answer(planned_.value(), kQuestions[0].sql), testing::Contains(HasSubstr("withh")));
   one_.store(kWithheldTrack, 1, 1);
   expect_hours(5);
   one_.store(kWithheldTrack, 2, 2);

@@ -65,12 +65,12 @@ class CachedHead : public storage::fleet::FleetTest {
 
 TEST_F(CachedHead, AnotherReaderDecodesOnlyTheNewSegments) {
   for (std::int64_t n = 1; n <= 4; ++n) write(n);
-  EXPECT_EQ(sum(*one_), 10);
+  EXPECT_EQ(sum(one_.value()), 10);
   tamper("UPDATE segments SET body = x'00' WHERE readings > 0");
   write(100);
   write(1000, kDoor);
-  EXPECT_EQ(sum(*other_, "m"), -110);
-  EXPECT_EQ(sum(*other_, "n", "door"), 1000);
+  EXPECT_EQ(sum(other_.value(), "m"), -110);
+  EXPECT_EQ(sum(other_.value(), "n", "door"), 1000);
 }
 
 TEST_F(CachedHead, ADamagedSegmentFailsOnlyTheQueriesThatNeedIt) {
@@ -78,20 +78,20 @@ TEST_F(CachedHead, ADamagedSegmentFailsOnlyTheQueriesThatNeedIt) {
   tamper("UPDATE segments SET body = substr(body, 1, length(body) - 9) WHERE readings > 0");
   write(7, kDoor);
   for (int i = 0; i < 2; ++i) {
-    EXPECT_FALSE(one_->query("SELECT n FROM air('1d', 'sum')", {}, {}).ok());
-    EXPECT_EQ(sum(*one_, "n", "door"), 7);
+    EXPECT_FALSE(one_.value().query("SELECT n FROM air('1d', 'sum')", {}, {}).ok());
+    EXPECT_EQ(sum(one_.value(), "n", "door"), 7);
   }
 }
 
 TEST_F(CachedHead, AnotherBranchOfTheSameEntriesShows) {
   const Seq kept = write(1);
   write(20);
-  EXPECT_EQ(sum(*one_), 21);
+  EXPECT_EQ(sum(one_.value()), 21);
   devices_[0].roll_back(kept);
-  EXPECT_EQ(sum(*one_), 1);
+  EXPECT_EQ(sum(one_.value()), 1);
   devices_[0].append({integers(kAir, {{kStart + 20 * kSecond, {300, 0}}})});
   devices_[0].flush();
-  EXPECT_EQ(sum(*one_), 301);
+  EXPECT_EQ(sum(one_.value()), 301);
 }
 
 TEST_F(CachedHead, AnOlderSnapshotKeepsItsReadingsWhileTheHeadGrowsAndMerges) {
@@ -108,15 +108,15 @@ TEST_F(CachedHead, AnOlderSnapshotKeepsItsReadingsWhileTheHeadGrowsAndMerges) {
   for (std::int64_t n = 1; n <= 70; ++n) write(n);
   const auto read_late = [&](Snapshot& older) -> Result<void> {
     write(1000);
-    EXPECT_EQ(sum(*other_), 3485);
+    EXPECT_EQ(sum(other_.value()), 3485);
     EXPECT_EQ(sum_in(older), 2485);
     merge();
-    EXPECT_EQ(sum(*other_), 3485);
+    EXPECT_EQ(sum(other_.value()), 3485);
     EXPECT_EQ(sum_in(older), 2485);
     return {};
   };
-  ASSERT_TRUE(one_->scan(std::chrono::minutes(1), read_late).ok());
-  EXPECT_EQ(sum(*one_), 3485);
+  ASSERT_TRUE(one_.value().scan(std::chrono::minutes(1), read_late).ok());
+  EXPECT_EQ(sum(one_.value()), 3485);
 }
 
 TEST_F(CachedHead, StaysWithinItsBoundAndDropsWhatNoQueryUses) {
@@ -131,7 +131,7 @@ TEST_F(CachedHead, StaysWithinItsBoundAndDropsWhatNoQueryUses) {
     device.flush();
   }
   update();
-  for (int i = 0; i < 2; ++i) EXPECT_EQ(sum(*one_), kDevices * kRows);
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(sum(one_.value()), kDevices * kRows);
   EXPECT_GT(cached_bytes(), HeadCache::kBytesMax / 10 * 9);
   EXPECT_LE(cached_bytes(), HeadCache::kBytesMax);
   for (int i = 0; i < HeadCache::kIdleSweepsMax; ++i) update(true);
@@ -173,7 +173,7 @@ TEST_F(CachedHead, AnswersEqualThoseOfAReaderWithoutTheCache) {
          {std::string("soil('1s', 'last')"), "soil('1s', 'first')" + recent,
           std::string("soil('1m', 'count')"), "soil('1s', 'count')" + recent}) {
       const std::string sql = "SELECT * FROM " + rows + " ORDER BY time, bed";
-      EXPECT_EQ(one_->query(sql, {}, {}).value().rows, plain.query(sql, {}, {}).value().rows)
+      EXPECT_EQ(one_.value().query(sql, {}, {}).value().rows, plain.query(sql, {}, {}).value().rows)
           << sql;
     }
   }
