@@ -124,8 +124,8 @@ Result<std::shared_ptr<const SeriesList>> read_list(series::Snapshot& snapshot,
 Result<std::vector<series::TagCondition>> common_conditions(
     std::span<const std::string_view> some) {
   std::vector<series::TagCondition> all;
-  for (bool is_first = true; const std::string_view json : some) {
-    DUNLIN_ASSIGN(const Tags tags, tags_from_json(json));
+  for (bool is_first = true; const std::string_view text : some) {
+    DUNLIN_ASSIGN(const Tags tags, tags_from_json(text));
     if (std::exchange(is_first, false)) {
       for (const auto& [key, value] : tags) all.push_back({key, {}});
     }
