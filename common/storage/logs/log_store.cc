@@ -597,41 +597,30 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
   return {};
 }
 
-// A commit costs more than merging a few lone readings, so several small merges share one.
 Result<std::uint64_t> LogStore::merge_step() {
-  constexpr int kLooksMax = 32;
-  constexpr std::uint64_t kBytesEnough = 16 * 1024;
-  std::optional<Transaction> transaction;
-  std::map<LogId, LogRow> changed;
-  std::uint64_t fewer = 0, bytes = 0;
-  for (int looks = 0; looks < kLooksMax && bytes < kBytesEnough && merger_.due(); ++looks) {
-    const LogId log = *merger_.due();
-    // Do not merge segments of this node's former logs. If such a log turns out to conflict with
-    // another copy, we may have to cut it at one of its original segment boundaries.
-    if (log.node == node_ && log.epoch != epoch_) {
-      merger_.pass(log);
-      continue;
-    }
-    const LogRow& committed = rows_.at(log);
-    const bool own = log.node == node_ && log.track != kControlTrack;
-    DUNLIN_ASSIGN(const std::optional<SegmentMerger::Replacement> replacement,
-                  merger_.next(log, committed.id, own ? &committed.state.acked() : nullptr));
-    if (!replacement) continue;
-    if (!transaction) {
-      DUNLIN_ASSIGN(Transaction begun, Transaction::begin(db_));
-      transaction.emplace(std::move(begun));
-    }
-    DUNLIN_TRY(replace(*replacement, changed.try_emplace(log, committed).first->second));
-    fewer += replacement->gone.size();
-    bytes += replacement->into.bytes;
-    for (const StoredSpan& span : replacement->gone) bytes += span.bytes;
+  const LogId* due = merger_.due();
+  if (due == nullptr) return std::uint64_t{0};
+  const LogId log = *due;
+  LogRow row = rows_.at(log);
+  // Do not merge segments of this node's former logs. If such a log turns out to conflict with
+  // another copy, we may have to cut it at one of its original segment boundaries.
+  if (log.node == node_ && log.epoch != epoch_) {
+    merger_.pass(log);
+    return std::uint64_t{0};
   }
-  if (transaction) DUNLIN_TRY(transaction->commit());
-  for (auto& [log, row] : changed) adopt(std::move(row));
+  const bool own = log.node == node_ && log.track != kControlTrack;
+  DUNLIN_ASSIGN(const std::optional<SegmentMerger::Replacement> replacement,
+                merger_.next(log, row.id, own ? &row.state.acked() : nullptr));
+  if (!replacement) return std::uint64_t{0};
+  const std::uint64_t before = row.segments;
+  DUNLIN_TRY(replace(*replacement, row));
+  const std::uint64_t fewer = before - row.segments;
+  adopt(std::move(row));
   return fewer;
 }
 
 Result<void> LogStore::replace(const SegmentMerger::Replacement& replacement, LogRow& row) {
+  DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db_));
   for (const StoredSpan& span : replacement.gone) {
     DUNLIN_TRY(delete_one_.run(span.id));
     row.bytes -= span.bytes;
@@ -648,7 +637,8 @@ Result<void> LogStore::replace(const SegmentMerger::Replacement& replacement, Lo
     row.bytes += replacement.merged->bytes->size();
     row.bytes -= replacement.into.bytes;
   }
-  return write_row(row);
+  DUNLIN_TRY(write_row(row));
+  return transaction.commit();
 }
 
 Result<std::vector<StoredSegment>> LogStore::read(const LogId& log, Interval wanted,

@@ -105,9 +105,9 @@ class LogStore {
   // OldSegment::replaced_by.
   Result<std::vector<OldSegment>> obsolete_segments(Role role);
 
-  // Merges some small segments of a few logs in a separate, short transaction. Returns the
-  // reduction in the number of segments. Hashes, states and query results stay the same. An error
-  // changes nothing. See SegmentMerger for the rules.
+  // Merges some small segments of one log in a separate, short transaction. Returns the reduction
+  // in the number of segments. Hashes, states and query results stay the same. An error changes
+  // nothing. See SegmentMerger for the rules.
   Result<std::uint64_t> merge_step();
   // Runs statements on the tables of history (history.h) in one transaction. An error changes
   // nothing.

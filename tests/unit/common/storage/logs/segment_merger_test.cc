@@ -293,8 +293,7 @@ TEST_F(SegmentMergerTest, AStepThatFailsChangesNothing) {
   }
   EXPECT_EQ(segments(), count);
   EXPECT_TRUE(see(origin) == seen);
-  EXPECT_GT(store_->merge_step().value(), 10U);
-  EXPECT_EQ(store_->merges_due(), 0U) << "a step goes on after a small merge";
+  EXPECT_GT(merge_segments(), 10U);
   EXPECT_TRUE(see(origin) == seen);
 }
 
