@@ -82,7 +82,7 @@ class Client {
     const std::size_t head = text.find("\r\n\r\n");
     const std::size_t length = text.find("Content-Length: ");
     if (head == std::string::npos || length == std::string::npos) return false;
-    return text.size() >= head + 4 + std::stoul(text.substr(length + 16));
+    return text.size() >= head + 4 + std::stoul(text.substr(length + 16, 20));
   }
   bool append_some(std::string& text) const {
     pollfd entry{fd_, POLLIN, 0};
@@ -398,7 +398,7 @@ TEST_F(HttpServer, TheProducerAnswersAnUploadAndNeverWaitsForItsClient) {
        {std::string("one"), std::string(12 << 20, 'x'), std::string("two")}) {
     client.send(upload_of("later"));
     next_waiting()->answer({.body = body});
-    EXPECT_TRUE(client.answer().ends_with("\r\n\r\n" + body));
+    ASSERT_TRUE(client.answer().ends_with("\r\n\r\n" + body));
   }
   // A client that sends on, and then shuts its output, still gets its answers in order.
   client.send(upload_of("later"));
